@@ -7,7 +7,7 @@ import MeshStore
 
 /// A planted bug. Each changes an actor's turn or a worker's frames, so the engine needs no switch for it.
 enum Flaw: String, CaseIterable, ExpressibleByArgument {
-    /// As in 0.2.0, the claim of a second node passes for a repeat of the first.
+    /// The claim of a second node passes for a repeat of the first.
     case sharedClaim
     case ignoredLease
     case snapshotWithoutEnds
@@ -18,9 +18,9 @@ enum Flaw: String, CaseIterable, ExpressibleByArgument {
     case repeatedDueTime
     case shortSleep
     case wideGate
-    /// As in 0.3.0, the node reads nothing more of an execution once it has sent `stop`.
+    /// The node reads nothing more of an execution once it has sent `stop`.
     case unreadFrames
-    /// As in 0.3.0, a step with an undo executes before its start is recorded.
+    /// A step with an undo executes before its start is recorded.
     case grantedUndo
     /// A cancel ends the run at once, as if it had no attempt.
     case hastyCancel
@@ -42,8 +42,6 @@ enum Flaw: String, CaseIterable, ExpressibleByArgument {
     case steeringLosesItsText
     case retryKeepsEarlierExchange
 
-    /// The worker lacks the feature `retries`, so it gets the rule of 0.5.0.
-    case matchingByPosition
     case unreportedKey
     /// The person gives a result without looking at the books.
     case resultWithoutEffect
@@ -90,7 +88,7 @@ enum Flaw: String, CaseIterable, ExpressibleByArgument {
         case .resultWithoutID: .validRequests
         case .rewindWithoutNote: .rewinds
         case .interruptOnlyCancels, .steeringLosesItsText, .retryKeepsEarlierExchange: .messages
-        case .matchingByPosition, .unreportedKey: .noRepeats
+        case .unreportedKey: .noRepeats
         case .resultWithoutEffect: .noLosses
         case .unmarkedHiddenInput: .ownOutcomes
         case .callForNextOrder: .askedFor

@@ -31,7 +31,7 @@ final class SimulatedNode: PartitionedMesh, @unchecked Sendable {
     /// Monotonic clocks have nothing in common, and the nodes' agreed times differ a little. In milliseconds.
     let bootTime: Int64
     let skew = Int64(Scheduler.shared.draw(-200...200))
-    let meshVersion = MeshVersion.entries
+    let meshVersion = MeshVersion.current
     var isDraining = false
     /// Its services fail at once, as after a reset connection, while its attempts go on.
     var refusesRequests = false
@@ -84,7 +84,7 @@ final class SimulatedNode: PartitionedMesh, @unchecked Sendable {
     func leads(_ partition: Partition) -> Bool { self.leaderships[partition] != nil }
     func leads(actor path: ActorPath) -> Bool { self.leads(self.placement.partition(of: path)) }
     func name(of node: NodeID) -> String { "n\(node.low)" }
-    func requireExtensions() {}
+    func awaitMesh() {}
     func hosts(for path: ActorPath, _ placement: ActorPlacement) -> [NodeID] { self.members }
     func definition(named name: String) -> ActorDefinition? { self.world.scenario.definitions[name] }
     func definitions(ofKind kind: String) -> [ActorDefinition] { [] }

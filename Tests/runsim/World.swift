@@ -11,7 +11,7 @@ final class World: @unchecked Sendable {
     enum Cast {
         case nodes
         case workers
-        /// Those of 0.3.0 begin a step with an undo under a grant, where a fault may lose it. So these seeds have none.
+        /// Workers that begin a step with an undo under a grant, where a fault may lose it. So these seeds have no faults.
         case oldWorkers
     }
 
@@ -64,7 +64,7 @@ final class World: @unchecked Sendable {
             subject == .retries
             ? .workers : self.conversation.map { $0 == .yaml ? .nodes : .workers } ?? flaw?.cast ?? cast
         let isOld = self.cast == .oldWorkers || self.conversation == .oldWorker || seed % 5 == 1
-        self.hasRetries = subject == .retries ? flaw != .matchingByPosition : !isOld
+        self.hasRetries = subject == .retries || !isOld
         Chance.seeded.withLock { $0 = RandomSource(seed: ~seed) }
         self.settings.activationsMax = scheduler.pick([1, 2, 100])
         self.settings.commandsMax = scheduler.pick([2, 64])

@@ -156,9 +156,11 @@ private struct Journal {
         journal.ask("model#0/0", answer: true)
         journal.begin("model#0/0")
         journal.fail("model#0/0", .canceled)
-        let kept = try PositionalPlan(journal.history, from: nil, acceptsChanges: false).kept
-        #expect(kept.map(\.start.key) == ["model#0", "model#0/0/approval", "model#0/0"])
-        #expect(kept.last?.end?.error?.has(.outcomeUnknown) == true)
+        journal.history.apply(.finished(RunEnd(status: .canceled)))
+        let plan = try RetryPlan(journal.history, RetryRequest())
+        #expect(plan.kept.map(\.start.key) == ["model#0", "model#0/0/approval"])
+        let call = try #require(plan.table.first { $0.start.key == "model#0/0" })
+        #expect(call.outcome == .unknown && call.has(.once))
     }
 
     @Test(

@@ -11,7 +11,7 @@ import Testing
     private static let end = #"{"status":"canceled","at":0}"#
 
     @Test(
-        "reads and writes each phase with the keys of 0.2.0",
+        "reads and writes each phase with its stored keys",
         arguments: [
             ("gated", #""admitted":0,"isParked":false,"isScheduled":true,"needsWorker":true,"waitsForVersion":true"#),
             ("held", #""admitted":0,"isParked":true,"hold":{"children":[]},"hasUndo":true,"stop":\#(end)"#),

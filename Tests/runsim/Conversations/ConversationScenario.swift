@@ -15,7 +15,7 @@ final class ConversationScenario: Scenario, @unchecked Sendable {
     enum Kind: CaseIterable {
         case yaml
         case worker
-        /// The SDKs of 0.4.0 do not say which call a step serves.
+        /// A worker that does not say which call a step serves.
         case oldWorker
     }
 

@@ -108,11 +108,11 @@ final class BillingFunction: @unchecked Sendable {
         let isOnce = work.effect != nil && self.program.isOnce
         let isKeyed = work.effect != nil && !isOnce
         var frame = WorkerFrame.Step(StepIdentity(key: key, kind: .step, name: name, input: input), once: isOnce)
-        frame.hidden = isHidden && flaw != .unmarkedHiddenInput && flaw != .matchingByPosition ? true : nil
+        frame.hidden = isHidden && flaw != .unmarkedHiddenInput ? true : nil
         if work.action == .draft {
             frame.purpose = try? JSON.decode(StepPurpose.self, from: Array(#"{"kind":"model"}"#.utf8))
         }
-        let reportsKey = isKeyed && flaw != .unreportedKey && flaw != .matchingByPosition
+        let reportsKey = isKeyed && flaw != .unreportedKey
         self.steps.step(frame, key: key, isKeyed: reportsKey, then: receive) { [unowned self] in
             self.scenario.execute(work, key: isKeyed ? $0 : nil, of: run, on: self.worker)
         }

@@ -52,14 +52,14 @@ final class SimulatedOperator: @unchecked Sendable {
         if self.record(run)?.open == nil { await self.changeCircumstances() }
         guard let preview = await self.request({ try await $0.retries.preview(run) }) else { return }
         let stalls = self.stalls(of: run) ?? []
-        let (doubts, unsettled) = (stalls.flatMap { $0.unsettled ?? [] }, (preview.unsettled ?? []).map(\.step))
+        let (doubts, unsettled) = (stalls.flatMap { $0.unsettled ?? [] }, preview.unsettled.map(\.step))
         self.noteQuestions(unsettled, doubts: doubts, in: run)
         var request = RetryRequest(acceptsChanges: self.scenario.program.version > 0 && self.scheduler.chance(70))
         if stalls.contains(where: { $0.unsettled == nil }), self.scheduler.chance(70) { request.acceptsChanges = true }
         request.matchesByInput = !doubts.isEmpty && self.scheduler.chance(25)
         // Whoever finds the same failure again looks at the failures that a retry only replays.
-        let replayed = self.scenario.round < 3 ? [] : (preview.replayedFailures ?? []).map(\.step)
-        let interrupted = self.scheduler.chance(50) ? preview.interrupted ?? [] : []
+        let replayed = self.scenario.round < 3 ? [] : preview.replayedFailures.map(\.step)
+        let interrupted = self.scheduler.chance(50) ? preview.interrupted : []
         for key in request.matchesByInput || self.world.flaw == .nobodySettles ? [] : unsettled + interrupted + replayed
         {
             guard let work = self.meaning(of: key, in: Self.root) else { continue }

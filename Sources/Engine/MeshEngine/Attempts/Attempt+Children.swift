@@ -21,7 +21,8 @@ extension Attempt {
         if start.earlierChild != nil, try await ChildRetry.begin(start, &request, in: self) { return }
         start.childCall?.run = id
         let isNew = self.state.withLock { $0.children.ids.updateValue(id, forKey: start.key) == nil }
-        guard self.record.open?.isScheduled == true else { return try await self.begin(start, .child(request)) }
+        // A run that has ended reserves nothing for a child.
+        guard self.record.open != nil else { return try await self.begin(start, .child(request)) }
         let counters = self.record.open?.ending == nil ? self.record.parent?.counters ?? [] : []
         // A child starts after the earlier ones, so it must not hold a permit that one of those still needs.
         let isFirstInLine = self.state.withLock { $0.children.queued == 0 }
@@ -144,7 +145,7 @@ extension Attempt {
         let (record, open) = self.state.withLock { ($0.history.record, $0.busy + $0.waits.awaited.count) }
         let id = record.child(at: key, of: self.id)
         let placement = self.service.engine.mesh.placement
-        guard record.open?.isScheduled == true, open <= Self.nearChildrenMax else { return id }
+        guard open <= Self.nearChildrenMax else { return id }
         return placement.id(like: id, beside: SystemPath.run(self.id))
     }
 }

@@ -38,10 +38,9 @@ extension Attempt: RunHost {
         var start = self.state.withLock { StepStart(step, in: $0.history) }
         if self.state.withLock({ $0.children.areHidden }) { start.childCall?.isHidden = true }
         if let end = try await self.substitute(for: start, step) { return try Self.recorded(end).value }
-        let nature: StepSlots.Nature = child.session == nil && child.variables.isEmpty ? .callByInput : .plain
         let context: JSONValue = [child.session.map(JSONValue.string) ?? .null, .object(child.variables)]
-        let item = nature == .callByInput ? nil : self.item(for: context)
-        let end = try await self.placeAndWait(start, nature, item: item) { start in
+        let item = child.session == nil && child.variables.isEmpty ? nil : self.item(for: context)
+        let end = try await self.placeAndWait(start, item: item) { start in
             let version = InheritedVersion(
                 of: child.agent, from: self.state.withLock { $0.history.record.release == nil ? $0.worker : nil },
                 in: self.service.engine)
@@ -57,27 +56,22 @@ extension Attempt: RunHost {
             try version?.apply(to: &request, in: self.service.engine)
             request.inherit(self.record.tags)
             if self.record.rows != nil { request.keepBase(of: self.record) }
-            request.addUninvitedNames(below: self.history, in: self.actors.mesh)
-            request.noteCaller(self.record, in: self.actors.mesh)
+            request.addUninvitedNames(below: self.history)
+            request.noteCaller(self.record)
             // A batch hides its rows from its events only.
-            if start.isHidden == true, self.record.rows == nil, self.service.engine.mesh.supports(.guardedRuns) {
-                request.conceal(below: self.agent)
-            }
-            if ChildCall.failsFast { request.failFast(in: self.service.engine.mesh) }
+            if start.isHidden == true, self.record.rows == nil { request.conceal(below: self.agent) }
+            if ChildCall.failsFast { request.failFast() }
             self.interceptor?.prepare(child: &request, at: start, in: self)
             request.parent = try self.parent(of: request, step: start.key)
             try Workspace.share(with: &request, of: self, at: start.key)
-            if child.budget?.counts == true { try self.actors.mesh.require(.countedBudgets) }
             request.budget = child.budget
             if self.service.engine.agent(child.agent)?.retention.runs == nil {
                 request.retention = max(request.retention, self.record.retention)
             }
             if self.record.undo != nil { request.undo = .onFailure }
-            if self.service.engine.mesh.supports(.retries) {
-                request.lineage = self.record.lineage(ofChildAt: start, in: self.id, movedFrom: self.twin(of: start))
-            }
+            request.lineage = self.record.lineage(ofChildAt: start, in: self.id)
             request.attachments = self.attachments(forChildWith: child.input)
-            request.applyTimeout(of: child, by: self.record, in: self.service.engine)
+            request.applyTimeout(of: child, by: self.record)
             return .child(request)
         }
         if end.isTruncated == true {
@@ -123,9 +117,6 @@ extension Attempt: RunHost {
                 throw AgentError(
                     .notDurable, "an ephemeral run cannot wait for a person", hint: "make a durable call")
             }
-            guard approvers?.endUser == nil || self.actors.mesh.supports(.browsers) else {
-                throw AgentError(.unsupported, "a question for the end user needs every member at this release")
-            }
             guard schema.depth <= AgentLimits.valueDepthMax,
                 JSON.encode([.string(prompt), schema]).count <= AgentLimits.answerBytesMax
             else { throw AgentError(.tooLarge, "a question has at most \(AgentLimits.answerBytesMax >> 10) KiB") }
@@ -133,7 +124,6 @@ extension Attempt: RunHost {
                 throw AgentError(.invalidArgument, "the schema of the question is invalid: \(error)")
             }
             if let problem = approvers?.problem { throw AgentError(.invalidArgument, "approvers \(problem)") }
-            if approvers != nil { try self.service.engine.mesh.require(.approvers) }
             return .question(prompt: prompt, schema: schema, timeout: timeout?.timerMilliseconds, approvers: approvers)
         }
         return try Self.recorded(end).value
@@ -161,15 +151,11 @@ extension Attempt: RunHost {
         var keys = self.state.withLock { $0.waits.receives.keys.filter { scopes.contains(where: $0.hasPrefix) } }
         if keys.count > 1 {
             let steps = await self.currentHistory().steps
+            // The oldest signal is given back first, since a receiver may be waiting.
             keys.sort { steps[$0]?.position ?? 0 > steps[$1]?.position ?? 0 }
-            if self.sortsSignals { keys.reverse() }
+            keys.reverse()
         }
         for key in keys { await Task { await self.returnSignal(of: key) }.value }
-    }
-
-    /// If so, the oldest signal is given back first, since a receiver may be waiting. Otherwise each goes to the front.
-    private var sortsSignals: Bool {
-        self.actors.mesh.supports(.positions) || self.state.withLock { $0.replay.order != nil }
     }
 
     /// Also in a canceled task.
@@ -183,7 +169,7 @@ extension Attempt: RunHost {
         if self.history.steps[key]?.end == nil { await self.refresh() }
         guard let end = self.recordedEnd(of: key), end.error == nil else { return }
         var signal = RunSignal(name: name, input: end.result ?? RawJSON.null)
-        if self.sortsSignals { signal.position = self.history.steps[key]?.position }
+        signal.position = self.history.steps[key]?.position
         try? await self.commit(.returnSignal(attempt: self.number, key: key, signal))
     }
 
@@ -194,7 +180,6 @@ extension Attempt: RunHost {
                 throw AgentError(.notDurable, "an ephemeral run cannot wait for a signal", hint: "make a durable call")
             }
             try RunSignal.check(name: name)
-            try self.service.engine.mesh.require(.signals)
             return .signal(name: name, timeout: timeout?.timerMilliseconds)
         }
     }
@@ -204,7 +189,6 @@ extension Attempt: RunHost {
         guard !self.service.settings.isEphemeral else {
             throw AgentError(.notDurable, "an ephemeral run cannot continue as a new run", hint: "make a durable call")
         }
-        try self.service.engine.mesh.require(.continuations)
         let record = self.record
         let start = RunStart(agent: self.agent, input: input, variables: self.variables, session: self.session)
         // The contract may be that of other code by now. If the input does not fit that code, the new run keeps this
@@ -244,8 +228,8 @@ extension Attempt: RunHost {
         request.isDetached = true
         request.definition.release = self.record.release?.whole
         request.tags = self.record.tags
-        request.noteCaller(self.record, in: self.actors.mesh)
-        request.identify(as: id, in: self.actors.mesh)
+        request.noteCaller(self.record)
+        request.identify(as: id)
         _ = try await self.actors.call(SystemPath.run(id), RunActor.Command.start(request), as: Ignored.self)
         return id
     }
@@ -269,8 +253,8 @@ extension Attempt: RunHost {
         var parent = RunParent(
             run: self.id, agent: self.agent, step: step, depth: depth, gates: held,
             budgets: budgets.isEmpty ? nil : budgets)
-        parent.descend(from: record.parent, budget: record.open?.costs.budget, in: self.service.engine.mesh)
-        if record.undo != nil, self.actors.mesh.supports(.continuedUndo) { parent.undoesChildren = true }
+        parent.descend(from: record.parent, budget: record.open?.costs.budget)
+        if record.undo != nil { parent.undoesChildren = true }
         return parent
     }
 

@@ -39,7 +39,7 @@ extension Attempt {
         async throws -> StepEnd
     {
         var start = start
-        let placed = try await self.place(&start, mode == .once ? .once : .plain)
+        let placed = try await self.place(&start, isOnce: mode == .once)
         let end = if let placed { self.noted(placed) } else { try await self.executePlaced(start, mode: mode, body) }
         self.noteOutcome(end, of: start)
         return end
@@ -55,10 +55,11 @@ extension Attempt {
         let isSettled = start.facts?.isSettled == true && known == nil
         let afterWrites = isSettled ? nil : self.errorForEarlierWrites(of: start, known: known)
         let mode = afterWrites == nil ? mode : .once
-        if mode == .once, self.service.engine.mesh.supports(.undoOnFailure) { start.markOnce() }
-        if mode == .once { self.state.withLock { $0.mayHaveEffects = true } }
-        let wasRetried =
-            mode == .once && !isSettled && (self.record.lineage?.hasBegun(start) == true || self.twin(of: start) != nil)
+        if mode == .once {
+            start.markOnce()
+            self.state.withLock { $0.mayHaveEffects = true }
+        }
+        let wasRetried = mode == .once && !isSettled && self.record.lineage?.hasBegun(start) == true
         if mode == .background {
             self.mark(&start)
             return try await self.executeLazily(start, body)
@@ -132,16 +133,6 @@ extension Attempt {
     func holdLease() async throws {
         var lease = self.service.settings.lease
         while self.state.withLock({ $0.leaseEnd <= .now }) {
-            guard self.record.open?.isScheduled == true else {
-                // A run actor of protocol 7 grants no leases.
-                if try await self.actors.record(of: self.id).map({ $0.open == nil || $0.attempts != self.number })
-                    ?? true
-                {
-                    self.abandon()
-                    throw CancellationError()
-                }
-                return
-            }
             try await self.commit(.renew(attempt: self.number, milliseconds: lease.wholeMilliseconds), lease: lease)
             lease = min(lease * 2, Leases.lengthMax)
         }
@@ -198,8 +189,7 @@ extension Attempt {
         defer { self.leaveQueue(start.key) }
         if known?.start.isWait != true {
             var start = try await self.queue(start, in: start.kind == .agent ? .children : .timers)
-            let earlier =
-                start.earlierChild ?? known?.start.earlierChild ?? self.record.lineage?.failedChild(calledLike: start)
+            let earlier = start.earlierChild ?? known?.start.earlierChild
             start.childCall?.earlierRun = earlier
             if let facts = known?.start.facts {
                 start.facts?.hadEffect = facts.hadEffect
@@ -245,13 +235,13 @@ extension Attempt {
 
     /// Like `wait`, for a step that the function asks for. A retry may find it among the steps of an earlier run.
     func placeAndWait(
-        _ start: StepStart, _ nature: StepSlots.Nature = .plain, prompt: String? = nil, item: String? = nil,
+        _ start: StepStart, isOnce: Bool = false, prompt: String? = nil, item: String? = nil,
         for makeWait: (StepStart) throws -> RunActor.Wait
     ) async throws -> StepEnd {
         var start = start
         let end: StepEnd
         do {
-            let placed = try await self.place(&start, nature, prompt: prompt, item: item)
+            let placed = try await self.place(&start, isOnce: isOnce, prompt: prompt, item: item)
             end = if let placed { placed } else { try await self.wait(start, prompt: prompt) { try makeWait(start) } }
         } catch {
             self.noteOutcome(StepEnd(key: start.key, error: .canceled), of: start)
@@ -430,7 +420,6 @@ extension Attempt {
                 StepActivity.current?.warn("a secret in the result is recorded as [redacted], which a replay will get")
             }
             end.result = result == .null ? nil : RawJSON(shown)
-            end.files = returned.files.writes
             end.findings = self.state.withLock { state in
                 state.findings[step.key] = state.findings[step.key] ?? returned.files.findings
                 return state.findings[step.key]
@@ -443,9 +432,9 @@ extension Attempt {
         end.usage = step.usage
         if step.hasReadKey, start.facts != nil, start.mayTakeEffect { end.hasEffect = true }
         if kind == .tool { end.network = self.state.withLock { $0.networkUse.removeValue(forKey: step.key) } }
-        if self.service.engine.mesh.supports(.positions) { end.progressEnd = live.progressEnd }
+        end.progressEnd = live.progressEnd
         // A worker's step keeps its writes even if it fails.
-        end.files = end.files ?? step.files.withLock { $0 }
+        end.files = step.files.withLock { $0 }
         end.changes = step.changes.withLock { $0 }.map { RawJSON(Secrets.redactor.redact($0)) }
         if let (text, first) = live.text, (try? JSONValue.string(text).checkSize(as: "")) != nil {
             end.text = text.isEmpty ? nil : text

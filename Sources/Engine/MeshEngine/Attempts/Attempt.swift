@@ -229,9 +229,7 @@ package final class Attempt: Sendable {
 
     /// False if there was none. A value that is lost does not interrupt the run.
     private func storeProgress() async -> Bool {
-        guard let latest = self.state.withLock({ $0.progress.take() }), self.actors.mesh.supports(.largeRuns) else {
-            return false
-        }
+        guard let latest = self.state.withLock({ $0.progress.take() }) else { return false }
         var value = Secrets.redactor.redact(latest)
         if value.json.utf8.count > Self.progressBytesMax {
             value = .string(value.text.clipped(to: Self.cutProgressLength) + "…")
@@ -242,9 +240,7 @@ package final class Attempt: Sendable {
     }
 
     private func stallEntries() async -> [[UInt8]] {
-        guard let stall = self.state.withLock({ $0.replay.stall }), self.actors.mesh.supports(.runWarnings) else {
-            return []
-        }
+        guard let stall = self.state.withLock({ $0.replay.stall }) else { return [] }
         return [JSON.encode(await StallReport(attempt: self).completing(stall))]
     }
 
@@ -282,6 +278,10 @@ package final class Attempt: Sendable {
     private func outcome(of function: (RunContext) async throws -> JSONValue) async -> Result<JSONValue, AgentError> {
         guard self.record.open?.closing == nil else { return .failure(.canceled) }
         do {
+            if let stall = self.record.stallOfRetryByPosition {
+                self.note(stall)
+                try await self.suspend()
+            }
             for step in self.record.open?.undoing == nil ? [] : self.history.unreached where self.record.undoes(step) {
                 await self.warn(
                     "step \(step.start.key) of the earlier run was not undone, since this retry did not reach it")
@@ -353,9 +353,7 @@ package final class Attempt: Sendable {
             // Canceled children report their usage first.
             return open.stop != nil && !open.waits.byKey.isEmpty ? .wait : self.finish(outcome, state, stop: open.stop)
         }
-        if self.actors.mesh.isDraining, !state.drain.isReported, open.isScheduled {
-            return .reportDrain(token: claim.token)
-        }
+        if self.actors.mesh.isDraining, !state.drain.isReported { return .reportDrain(token: claim.token) }
         if !state.waits.throttled.isEmpty, state.replay.stall == nil {
             if state.drain.shouldYield || self.actors.mesh.isDraining, open.stop == nil, state.isIdle {
                 return .leave(.yielded)

@@ -33,8 +33,7 @@ struct JoinedCommits {
                 && !state.isOver && state.history.record.open?.costs.budget == nil
                 && state.history.record.parent?.budgets == nil
         }
-        let mesh = self.attempt.actors.mesh
-        return qualifies && self.attempt.interceptor == nil && mesh.isDurable && mesh.supports(.joinedCommits)
+        return qualifies && self.attempt.interceptor == nil && self.attempt.actors.mesh.isDurable
     }
 
     /// Whether the step executes while its start commits. A run's first step has no end to share a commit with, and

@@ -11,7 +11,7 @@ package struct ModelStep: Sendable {
         /// Nil if the step has streamed exactly the model's text.
         package var text: String?
         package var reasoning: Reasoning?
-        /// Only of 0.3.0: how often it has shortened the conversation before the model took it.
+        /// How often the conversation was shortened before the model took it. Only a journal without cut steps has it.
         var shortenings: Int?
         /// The runs whose steering messages the model has got just before.
         var steered: [String]?

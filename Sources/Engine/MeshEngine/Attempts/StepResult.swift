@@ -20,6 +20,4 @@ extension StepResult: Sendable where Value: Sendable {}
 /// What a step has done to its run's workspace, as the fields of its `StepEnd`.
 struct FileChanges: Sendable {
     var findings: Findings?
-    /// Only until every member has snapshots; see `LooseFiles`.
-    var writes: [String: FileWrite]?
 }

@@ -1,9 +1,9 @@
 internal import MeshRuns
 
-/// Finds the call that a step serves, for journals and SDKs up to 0.4.0, whose steps do not name it.
+/// Finds the call that a step serves, if the step has no `CallLink`.
 ///
-/// It follows the keys that those releases give. A step that fits none of them gets no call, so the outcome of a call of a
-/// worker's tool is then unknown.
+/// It follows the keys that the daemon and the SDKs gave such steps. A step that fits none of them gets no call, so the
+/// outcome of a call of a worker's tool is then unknown.
 struct CallGuess: Sendable {
     private struct Expected {
         var call: CallID

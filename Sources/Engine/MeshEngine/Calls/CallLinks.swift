@@ -40,11 +40,11 @@ extension Attempt {
     /// Adds the call that the step serves, and what a reader must know to show the step.
     func mark(_ start: inout StepStart) {
         self.observer.mark(&start)
-        if start.facts == nil, self.state.withLock({ self.recordsFacts($0) }) { start.facts = StepFacts() }
+        if start.facts == nil { start.facts = StepFacts() }
         let (link, isOnce) = self.state.withLock { [start] in
             ($0.calls.link(of: start), $0.calls.onceKeys.contains(start.key))
         }
-        guard link != nil || isOnce, self.actors.mesh.supports(.callRecords) else { return }
+        guard link != nil || isOnce else { return }
         start.call = link
         if isOnce, start.kind == .agent { start.markOnce() }
     }

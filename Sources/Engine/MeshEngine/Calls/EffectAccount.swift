@@ -125,7 +125,7 @@ extension Attempt {
 
     /// Nil if the run has no parent, or has completed without an effect.
     func accountForParent(hasCompleted: Bool) async -> EffectAccount? {
-        guard self.record.parent != nil, self.actors.mesh.supports(.callRecords) else { return nil }
+        guard self.record.parent != nil else { return nil }
         // Most children have no effects, and save the read of their journal.
         let mayHaveEffects = self.state.withLock { state in
             state.mayHaveEffects || state.history.record.lineage?.continuedFrom != nil

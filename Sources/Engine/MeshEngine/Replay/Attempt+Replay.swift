@@ -29,6 +29,8 @@ extension Attempt {
                 }
                 state.replay.check?.match(known)
                 return (known, nil, state.replay.held > 0)
+            // Such a run is replayed only for its undo, and must execute no other step.
+            case .replaces where state.history.record.isRetryByPosition: return (nil, .retryByPosition, true)
             case .replaces:
                 state.history.forget(start.key)
                 replaced = state.replay.order
@@ -99,7 +101,6 @@ extension Attempt {
         self.service.logger.warning(
             "a run has a warning",
             metadata: ["run": "\(self.id)", "agent": "\(self.agent)", "warning": "\(warning.message)"])
-        guard self.actors.mesh.supports(.runWarnings) else { return }
         // Also in a canceled task.
         _ = try? await Task {
             try await self.actors.call(SystemPath.run(self.id), RunActor.Command.warn(warning), as: Ignored.self)

@@ -40,7 +40,7 @@ enum StepMatch {
                 warning =
                     "step \(key) asked \(Self.quoted(asked)), and a replay used its answer for a differently worded question"
             } else if old.digest != start.digest, old.digest.map({ start.digest?.hasPrefix($0 + ".") }) != true {
-                // The exception is the digest of an earlier SDK, which has no second part.
+                // The exception is a recorded digest without a second part.
                 warning =
                     "a replay gave step \(key) a different input, and got the recorded result"
                     + (isAccepted ? ", since the retry accepts changes" : "; read the clock and make ids inside a step")

@@ -16,13 +16,14 @@ extension Attempt {
     /// It gives the step its facts, and in a retry its slot. It returns an end if the step must not execute.
     ///
     /// - Parameter item: see `StepFacts`.
-    func place(_ start: inout StepStart, _ nature: StepSlots.Nature, prompt: String? = nil, item: String? = nil)
+    func place(_ start: inout StepStart, isOnce: Bool, prompt: String? = nil, item: String? = nil)
         async throws -> StepEnd?
     {
         guard start.facts == nil, start.key != WorkerFrame.body else { return nil }
         self.noteFacts(of: &start, item: item)
         guard self.state.withLock({ $0.history.record.lineage?.hasTable == true }) else {
-            return try await self.placeByPosition(&start, nature)
+            if start.kind == .undo { start.slot = self.history.slot(ofUndoByPosition: start) }
+            return nil
         }
         // The rows of a batch keep their index.
         guard self.record.rows == nil else { return nil }
@@ -36,7 +37,7 @@ extension Attempt {
         guard !start.isBookkeeping else { return nil }
         // Changed code must first show that it still asks for the steps before this one.
         if let stall = try await self.awaitReplay(before: start) { try await self.stall(stall, at: start.key) }
-        return try await self.lookUp(&start, isOnce: nature == .once, isInPlace: place == .row)
+        return try await self.lookUp(&start, isOnce: isOnce, isInPlace: place == .row)
     }
 
     /// Call it when the function gets the end of a step.
@@ -62,17 +63,9 @@ extension Attempt {
         self.state.withLock { $0.failures.noteFailure(of: key, isCancel: true) }
     }
 
-    /// Whether a retry may use the table for this attempt's steps. An older SDK does not report what that needs.
-    func recordsFacts(_ state: AttemptState) -> Bool {
-        state.history.record.lineage?.hasTable == true || !state.history.earlier.isEmpty
-            || state.worker?.features.contains(WorkerFrame.retriesFeature) != false
-                && self.actors.mesh.supports(.stepTables)
-    }
-
     private func noteFacts(of start: inout StepStart, item: String?) {
         start = self.state.withLock { [start] state in
             let hint = state.hints.removeValue(forKey: start.key)
-            guard self.recordsFacts(state) else { return start }
             var (start, facts) = (start, StepFacts())
             start.call = start.call ?? state.calls.link(of: start)
             if start.firstKey == start.key {
@@ -85,10 +78,10 @@ extension Attempt {
                     facts.saw = old.start.facts?.saw ?? facts.saw
                 }
             }
-            // The digest of an older SDK may stand for a position.
-            let isOld = start.work != nil && state.worker?.features.contains(WorkerFrame.retriesFeature) == false
+            // The digest of a worker without the feature `retries` may stand for a position.
+            let lacksFeature = start.work != nil && state.worker?.features.contains(WorkerFrame.retriesFeature) == false
             facts.sharesBranch = hint?.cause == nil ? nil : true
-            facts.isHidden = hint?.isHidden == true || isOld ? true : nil
+            facts.isHidden = hint?.isHidden == true || lacksFeature ? true : nil
             facts.item = item ?? start.purpose?.arguments.map { String(digest($0).prefix(12)) }
             // A round of a chat has only its new messages in its digest.
             if let previous = hint?.previous { facts.item = state.retry?.slots[previous] ?? previous }
@@ -135,7 +128,7 @@ extension Attempt {
             defer { state.retry = retry }
             let scope = start.scope { retry.slots[$0] }
             start.facts?.scope = scope
-            let (place, parting) = retry.place(start, prompt: prompt, in: state.history, &state.replay)
+            let (place, parting) = retry.place(start, prompt: prompt, in: state.history, state.replay)
             if let parting { self.part(parting, &retry, &state) }
             let recordedRank = place == .recorded ? state.history.steps[start.key]?.start.facts?.rank : nil
             let rank = retry.order.note(start.key, recordedRank: recordedRank)
@@ -283,7 +276,7 @@ extension Attempt {
                 let facts = table.rows[index].start.facts, facts.hadEffect == true, facts.outline?.identity == nil,
                 let child = table.rows[index].start.earlierChild
             else { return nil }
-            // The child of an older SDK gives its steps the idempotency keys of their positions.
+            // A child without the rows of an outline gives its steps the idempotency keys of their positions.
             let isChanged =
                 state.replay.check?.isChanged == true || state.history.record.lineage?.acceptsChanges == true
             guard !facts.allowsNewChild || isChanged else { return nil }
@@ -389,11 +382,9 @@ extension Attempt {
         // A child's step is settled in the retry of the run at the top, whose preview has the whole key.
         let (run, key) = self.record.parent.map { ($0.run, "\($0.step)/\(step.key)") } ?? (self.id, step.key)
         let advice =
-            !self.actors.mesh.supports(.stepTables)
-            ? "'meshnode runs retry \(self.id) --from \(step.key)' repeats it, and all later steps of that run"
-            : self.record.parent?.depth ?? 0 > 1
-                ? "'meshnode runs retry RUN --dry-run' on the run at the top lists it for --execute and --result"
-                : Settlement.hint(for: key, in: run)
+            self.record.parent?.depth ?? 0 > 1
+            ? "'meshnode runs retry RUN --dry-run' on the run at the top lists it for --execute and --result"
+            : Settlement.hint(for: key, in: run)
         // A model gets the error of its call, and cannot use the command.
         return AgentError(
             .outcomeUnknown, "\(step.name ?? step.key) \(cause), and may or may not have taken effect",
@@ -403,9 +394,7 @@ extension Attempt {
     /// For the end of the function: an effect that it has not asked for may have been a reaction to a failure.
     func warnOfUnclaimedEffects() async {
         let keys = self.state.withLock { state -> [String] in
-            guard state.history.record.lineage?.hasTable == true else {
-                return state.replay.copied.unusedEffects(in: state.history)
-            }
+            guard state.history.record.lineage?.hasTable == true else { return [] }
             let retry = state.retry ?? RetryState(state.history)
             let copies = retry.path.unreached.compactMap { state.history.steps[$0] }.filter {
                 $0.hasEffect && ($0.start.copy != .exact || $0.start.facts?.isProvisional == true)
@@ -463,7 +452,7 @@ extension AttemptState {
 
     /// Every further step executes, with the idempotency key of its position.
     var takesOnlyNewSteps: Bool {
-        guard self.history.record.lineage?.hasTable == true else { return self.history.earlier.isEmpty }
+        guard self.history.record.lineage?.hasTable == true else { return true }
         return self.retry.map { $0.table.isExhausted && $0.path.isOver } ?? false
     }
 
@@ -479,10 +468,6 @@ extension AttemptState {
 }
 
 extension WorkerChannel {
-    /// The Python SDK records a result as JSON text. That of 0.5.0 was the only one with both of the other features.
-    fileprivate var recordsResultsAsText: Bool {
-        self.features.contains("text_results")
-            || self.hasDiagnostics && self.features.contains(LentWorkspace.workerFeature)
-                && !self.features.contains(WorkerFrame.retriesFeature)
-    }
+    /// Whether its SDK records a step's result as JSON text, as the Python SDK does.
+    fileprivate var recordsResultsAsText: Bool { self.features.contains("text_results") }
 }

@@ -12,7 +12,7 @@ package struct ChildOutline: Codable, Sendable {
     private static let bytesMax = 16 << 10
 
     var rows: [EarlierStep] = []
-    /// What its idempotency keys were made of. Nil if an older SDK has run the child, which leaves no rows.
+    /// What its idempotency keys were made of. Nil if the child's steps have no facts, which leaves no rows.
     var identity: String?
     /// The ids that the inputs of its steps may contain, the first one first.
     var runs: [String] = []
@@ -70,8 +70,10 @@ extension Attempt {
             end.findings = end.findings ?? Findings()
             end.findings?.account = account
         }
-        guard self.record.parent != nil, self.actors.mesh.supports(.stepTables) else { return }
-        let (isKnown, hasEffect) = self.state.withLock { (self.recordsFacts($0), $0.hasEffect || $0.history.hasEffect) }
+        guard self.record.parent != nil else { return }
+        let (isKnown, hasEffect) = self.state.withLock {
+            ($0.history.hasRecognizableSteps, $0.hasEffect || $0.history.hasEffect)
+        }
         // Nothing is known of the steps before a continuation.
         let isPartial = !isKnown || end.status != .completed && self.record.lineage?.followsContinuation == true
         guard hasEffect || isPartial || account?.isEmpty == false else { return }

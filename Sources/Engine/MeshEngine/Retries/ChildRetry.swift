@@ -86,6 +86,7 @@ extension Retries {
         {
             return .ended(end)
         }
+        try child.checkHasRecognizableSteps(calledAt: step.key)
         var request = RetryRequest(acceptsChanges: parent.lineage?.acceptsChanges == true)
         request.matchesByInput = parent.lineage?.matchesByInput == true
         request.settled.rows = attempt.state.withLock { $0.settlements(ofChildIn: step.effect) }

@@ -5,21 +5,15 @@ internal import MeshRuns
 struct CopiedSteps: Sendable {
     /// The function has read its run's id, and may have derived inputs from it.
     var hasReadID = false
-    /// The keys of those that the function has asked for.
-    private(set) var asked: Set<String> = []
-    /// Only in a retry without a table.
-    var slots: StepSlots?
-    var moved: MovedSteps.Search?
 
     /// The step and its prompt as the run that executed `known` would have asked for them.
-    mutating func earlierForm(
+    func earlierForm(
         of start: StepStart, prompt: String?, like known: StepStart, in history: RunHistory, isChanged: Bool
     ) -> (start: StepStart, prompt: String?) {
         var start = start
         // A resumed child keeps the digest that its idempotency keys are derived from.
         if known.facts?.claims != nil, start.earlierDigests.contains(known.digest ?? "") { start.digest = known.digest }
         guard known.copy != nil else { return (start, prompt) }
-        if known.slot == nil || known.copy != .exact { self.asked.insert(start.key) }
         let plainPart = known.digest?.prefix { $0 != "." }
         // The input of an optional step may come from a step that was executed again.
         if start.digest == known.digest || start.earlierDigests.contains(known.digest ?? "")
@@ -44,6 +38,9 @@ struct CopiedSteps: Sendable {
 }
 
 extension RunHistory.Step {
+    /// Whether a retry has copied it, and the function need not ask for it under its key.
+    var isSpare: Bool { self.start.copy == .optional || self.start.copy == .loose }
+
     var hasEffect: Bool {
         self.end != nil && self.end?.error == nil
             && ([.step, .tool, .agent, .actor].contains(self.start.kind) || self.start.isSwiftStep)

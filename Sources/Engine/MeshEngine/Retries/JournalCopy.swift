@@ -85,9 +85,6 @@ package struct JournalCopy {
         var start = step.start
         var ends = step.writes.map { JournalEntry.wrote(step: step.start.key, write: $0) }
         (start.ranOn, start.copy) = (step.node, start.copy ?? .exact)
-        // The history has guessed the calls that an older journal does not name.
-        if !self.actors.mesh.supports(.callRecords) { start.call = nil }
-        if !self.actors.mesh.supports(.rankedSteps) { start.facts?.rank = nil }
         if !self.takesOver { start.work?.hasUndo = false }
         guard step.end != nil else { return ([.began(start)], []) }
         // The child and the cost belong to the earlier run.

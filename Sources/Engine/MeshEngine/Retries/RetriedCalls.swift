@@ -7,7 +7,7 @@ struct RetriedCalls {
     /// know nothing of that. It could repeat an effect in other words, or get an approval that was meant for another call.
     private(set) var keptAnswers: Set<String> = []
     /// By the keys of their steps.
-    private(set) var effects: [String: CallEntry] = [:]
+    private var effects: [String: CallEntry] = [:]
     private var answers: [String: [String]] = [:]
 
     init(_ history: RunHistory) {

@@ -6,8 +6,6 @@ struct RetriedWrites {
     let forgotten: [RunHistory.Step]
     /// For `Lineage.begun`: the commands that have written, and that no copy is sure to answer for.
     let marks: [String]
-    /// Whether a step that is not copied, or its child, may have written.
-    let mayRemain: Bool
 
     init(kept: [RunHistory.Step], unkept: [RunHistory.Step], undone: UndoneSteps, isFork: Bool) {
         let askedAgain = Set(unkept.map(\.start.key))
@@ -19,7 +17,6 @@ struct RetriedWrites {
         self.marks =
             copies.filter { $0.start.copy == .optional }.map { Lineage.marks(ofWriting: $0.start).place }
             + guarded.map(\.place) + guarded.map(\.command)
-        self.mayRemain = !self.forgotten.isEmpty || unkept.contains { $0.hasWritten || $0.account?.isEmpty == false }
     }
 }
 

@@ -11,18 +11,12 @@ extension Retries {
     /// The request with a row for each of its settlements.
     func binding(_ request: RetryRequest, to run: RunHistory) async throws -> RetryRequest {
         guard !request.settlements.isEmpty || request.matchesByInput else { return request }
-        try self.engine.mesh.require(.stepTables)
         guard request.from == nil else {
             throw MeshError(
                 .invalidArgument, "a fork executes its steps as if they had never run, so it takes no settlement",
                 hint: "leave out 'from', or leave out 'settle' and 'match_by_input'")
         }
         try self.checkMaySettle(run)
-        guard !request.matchesByInput || self.service.usesTable(toRetry: run) else {
-            throw MeshError(
-                .conflict, "run \(run.id) cannot be matched by input, since an older node or SDK began it",
-                hint: "retry it without 'match_by_input'")
-        }
         var (request, rows, children) = (request, [EarlierStep](), [String: RunHistory]())
         var (owners, settled) = ([String: RunToSettle](), Set<[String]>())
         var decided: [String: [RunHistory.Step]] = [:]

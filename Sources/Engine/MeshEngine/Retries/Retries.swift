@@ -35,7 +35,6 @@ package struct Retries: CallerService {
     package func retry(_ id: String, _ request: RetryRequest = RetryRequest()) async throws -> Retry {
         try self.caller.checkMayChange()
         if let open = try await self.settleStalledChildren(of: id, request) { return open }
-        try self.engine.mesh.require(.retries)
         var backoff = PollBackoff(for: Self.trialWait)
         repeat {
             if let retry = try await self.tryRetry(id, request) { return retry }
@@ -81,6 +80,7 @@ package struct Retries: CallerService {
             history = try await self.actors.history(of: try await self.service.latest(of: id)) ?? history
         }
         try history.checkHasKeptEarlierRuns()
+        try history.checkHasRecognizableSteps()
         let isUnfinishedBatch = history.record.rows != nil && history.status != .completed
         let takesOver = step == nil || history.record.open?.stall != nil || isUnfinishedBatch
         if takesOver { try self.checkCanHandOver(history) }
@@ -194,9 +194,6 @@ package struct Retries: CallerService {
     /// Leaves the new run on hold.
     func start(_ copy: Copy, of history: RunHistory, _ request: RetryRequest) async throws {
         try history.checkHasKeptEarlierRuns()
-        guard self.service.usesTable(toRetry: history) else {
-            return try await self.startByPosition(copy, of: history, request)
-        }
         let plan = try RetryPlan(history, request)
         if request.from != nil { try await self.checkAnswers(plan.kept, history, .fork) }
         let run = try await self.request(for: copy, of: history, lineage: plan.lineage(of: copy.id))
@@ -205,22 +202,20 @@ package struct Retries: CallerService {
             .write(plan.kept, notes: plan.notes, table: plan.table)
     }
 
-    func request(for copy: Copy, of history: RunHistory, lineage: Lineage) async throws -> RunRequest {
+    private func request(for copy: Copy, of history: RunHistory, lineage: Lineage) async throws -> RunRequest {
         let record = history.record
         var request = try await self.request(toRetry: history)
-        copy.funding.apply(to: &request, in: self.engine)
+        copy.funding.apply(to: &request)
         var lineage = lineage
         lineage.origin = copy.origin
         lineage.forkedFrom = history.id
         if copy.takesOver, let earlier = record.lineage?.undoable {
             (lineage.undoable, lineage.wasContinued) = (earlier, true)
         }
-        if self.engine.mesh.supports(.undoOnFailure) {
-            // The steps in the journal of an undo have the id of the run that it undoes.
-            let latest = record.undoneRun ?? history.id
-            lineage.earlier = (record.lineage?.earlier ?? []).prefix(Lineage.earlierMax - 1) + [latest]
-        }
-        if record.hasLentWorkspace, self.engine.mesh.supports(.lentWorkspaces) { lineage.hasLentWorkspace = true }
+        // The steps in the journal of an undo have the id of the run that it undoes.
+        let latest = record.undoneRun ?? history.id
+        lineage.earlier = (record.lineage?.earlier ?? []).prefix(Lineage.earlierMax - 1) + [latest]
+        if record.hasLentWorkspace { lineage.hasLentWorkspace = true }
         request.parent = copy.parent
         request.actor = record.actor
         request.lineage = lineage
@@ -243,14 +238,14 @@ package struct Retries: CallerService {
         fork.isAside = record.isAside ?? (isAnswered && !copy.takesOver ? true : nil)
         // A child that starts from its beginning has a turn of its own in its session.
         if record.undoneRun != nil { (fork.history, fork.isAside) = (nil, nil) }
-        if let files = request.workspace, self.engine.mesh.supports(.bases) {
+        if let files = request.workspace {
             fork.packs = try await self.actors.manifest(ifStored: files)?.packs.sorted()
         }
         request.fork = fork
         return request
     }
 
-    func hold(_ request: RunRequest, as id: String, of history: RunHistory, signals: [RunSignal]) async throws {
+    private func hold(_ request: RunRequest, as id: String, of history: RunHistory, signals: [RunSignal]) async throws {
         let entries = signals.isEmpty ? [] : [JSON.encode(SignalQueue(waiting: signals))]
         guard entries.first?.count ?? 0 <= JournalCopy.batchMax.bytes else {
             throw MeshError(
@@ -309,8 +304,8 @@ package struct Retries: CallerService {
             end.effects = .undoable(run: run.id)
         }
         var findings = try await RecordedFiles(of: run).forParent(in: self.engine)
-        if self.engine.mesh.supports(.callRecords) { findings.account = EffectAccount(of: run, hasCompleted: true) }
-        if self.engine.mesh.supports(.stepTables), run.hasEffect || !run.hasFacts { findings.hasEffect = true }
+        findings.account = EffectAccount(of: run, hasCompleted: true)
+        if run.hasEffect || !run.hasFacts { findings.hasEffect = true }
         return end.inheriting(findings)
     }
 }

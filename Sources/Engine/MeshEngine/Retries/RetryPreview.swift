@@ -41,23 +41,24 @@ package struct RetryPreview: Codable, Sendable {
     package private(set) var repeatsIfChanged: [String] = []
     /// The steps that the new run does not keep, and whose network writes stay in effect. Nil if there are none.
     package private(set) var stayingWrites: [String]?
-    /// The next four are nil only in the answer of an older node.
-    package private(set) var unsettled: [Unsettled]? = []
+    package private(set) var unsettled: [Unsettled] = []
     /// The `once` steps that were stopped, and that get `outcome_unknown` unless they are settled.
-    package private(set) var interrupted: [String]? = []
-    package private(set) var replayedFailures: [Failure]? = []
+    package private(set) var interrupted: [String] = []
+    package private(set) var replayedFailures: [Failure] = []
     /// The `once` steps that execute again, because their errors count as a known outcome.
-    package private(set) var failedOnce: [Failure]? = []
+    package private(set) var failedOnce: [Failure] = []
     /// False if there are too many steps, or if a child has expired, has continued or may not be read.
     package private(set) var isComplete = true
     /// The completed steps that the retry does not keep, however many they are.
     private(set) var discards: [String] = []
     private var childrenRead = 0
+    /// It reads a child whose failure the retry only replays, so that child is not retried.
+    private var isOfReplayedChild = false
 
     package init() {}
 
     /// The run stalls or fails again unless a person settles a step.
-    package var needsPerson: Bool { self.unsettled?.isEmpty == false || self.interrupted?.isEmpty == false }
+    package var needsPerson: Bool { !self.unsettled.isEmpty || !self.interrupted.isEmpty }
 
     /// Adds the keys of another run that are not listed yet. Nil stands for a run that was not read.
     package mutating func merge(_ other: RetryPreview?) {
@@ -74,9 +75,8 @@ package struct RetryPreview: Codable, Sendable {
     mutating func add(_ run: RunHistory, _ request: RetryRequest, below prefix: String, in service: AgentService)
         async throws
     {
-        guard service.usesTable(toRetry: run) else {
-            return try await self.addByPosition(run, request, below: prefix, in: service)
-        }
+        if self.isOfReplayedChild, !run.hasRecognizableSteps { return }
+        try run.checkHasRecognizableSteps(calledAt: prefix.isEmpty ? nil : String(prefix.dropLast()))
         let plan = try RetryPlan(run, request)
         let showsErrors = Self.showsValues(of: run, to: service)
         try await self.addDoubts(of: run, below: prefix, in: service)
@@ -94,7 +94,11 @@ package struct RetryPreview: Codable, Sendable {
             switch row.outcome {
             case .completed, .undone:
                 let restart: Restart = row.has(.keepsEnd) ? .ifChanged : row.outcome == .undone ? .all : .exceptOnce
-                try await self.add(step, restart, below: prefix, in: service)
+                let child = try await self.add(step, restart, below: prefix, in: service)
+                // An undone child starts again with a table, unless it has continued as new runs.
+                if row.outcome == .undone, child?.record.lineage?.next == nil, !self.isOfReplayedChild {
+                    try child?.checkHasRecognizableSteps(calledAt: prefix + step.start.key)
+                }
             case .unknown where row.has(.once):
                 if own != nil { self.noteUnknown(step, of: run, below: prefix, in: service) }
             case _ where row.has(.keepsEnd): break
@@ -105,8 +109,8 @@ package struct RetryPreview: Codable, Sendable {
                 if own == nil { (self.unsettled, self.interrupted, self.replayedFailures, self.failedOnce) = met }
             default:
                 if row.has(.effect) { self.list(prefix + row.start.key, .all) }
-                if row.has(.once), own != nil, self.failedOnce?.count ?? 0 < Self.keysMax, let error = step.end?.error {
-                    self.failedOnce?.append(Failure(step, error, below: prefix, showsMessage: showsErrors))
+                if row.has(.once), own != nil, self.failedOnce.count < Self.keysMax, let error = step.end?.error {
+                    self.failedOnce.append(Failure(step, error, below: prefix, showsMessage: showsErrors))
                 }
             }
         }
@@ -123,23 +127,26 @@ package struct RetryPreview: Codable, Sendable {
         for step in plan.standing where step.calledRun != nil && !plan.isFork {
             var inner = RetryPreview()
             inner.childrenRead = self.childrenRead
+            inner.isOfReplayedChild = true
             try await inner.add(resuming: step, RetryRequest(), below: prefix, in: service)
             self.childrenRead = inner.childrenRead
-            self.unsettled? += inner.unsettled ?? []
-            self.replayedFailures? += inner.replayedFailures ?? []
+            self.unsettled += inner.unsettled
+            self.replayedFailures += inner.replayedFailures
         }
         for step in plan.standing where step.start.mayTakeEffect && step.start.call == nil && !plan.isFork {
-            guard let error = step.end?.error, self.replayedFailures?.count ?? 0 < Self.keysMax else { continue }
+            guard let error = step.end?.error, self.replayedFailures.count < Self.keysMax else { continue }
             // Although the code has caught its error, a person must not execute it again without looking.
             if step.start.once == true, step.start.childCall == nil, step.end?.isInterrupted == true {
                 self.noteUnknown(step, of: run, below: prefix, in: service)
                 continue
             }
-            self.replayedFailures?.append(Failure(step, error, below: prefix, showsMessage: showsErrors))
+            self.replayedFailures.append(Failure(step, error, below: prefix, showsMessage: showsErrors))
         }
     }
 
-    mutating func add(copies: [RunHistory.Step], of run: RunHistory, below prefix: String, in service: AgentService)
+    private mutating func add(
+        copies: [RunHistory.Step], of run: RunHistory, below prefix: String, in service: AgentService
+    )
         async throws
     {
         // The steps before a stall have already matched the new code.
@@ -152,7 +159,7 @@ package struct RetryPreview: Codable, Sendable {
         }
     }
 
-    mutating func add(
+    private mutating func add(
         resuming step: RunHistory.Step, _ request: RetryRequest, below prefix: String, in service: AgentService
     )
         async throws
@@ -160,14 +167,21 @@ package struct RetryPreview: Codable, Sendable {
         guard let id = step.calledRun, let child = try await self.read(id, isLatest: true, in: service),
             child.status != .completed
         else { return }
-        guard !child.hasUndoneEarlierRuns else { return try await self.add(step, .all, below: prefix, in: service) }
+        guard !child.hasUndoneEarlierRuns else {
+            try await self.add(step, .all, below: prefix, in: service)
+            return
+        }
         var request = request
         request.from = nil
         try await self.add(child, request, below: prefix + step.start.key + "/", in: service)
     }
 
-    mutating func add(_ step: RunHistory.Step, _ restart: Restart, below prefix: String, in service: AgentService)
-        async throws
+    /// Lists a step and the steps of its child. Returns that child, if it can be read.
+    @discardableResult
+    private mutating func add(
+        _ step: RunHistory.Step, _ restart: Restart, below prefix: String, in service: AgentService
+    )
+        async throws -> RunHistory?
     {
         let key = prefix + step.start.key
         if step.hasWritten, restart != .ifChanged { self.noteWrites(at: key) }
@@ -176,45 +190,38 @@ package struct RetryPreview: Codable, Sendable {
         let mayHaveHappened = step.start.mayTakeEffect && step.start.childCall == nil && step.end?.isInterrupted ?? true
         if step.isDiscardable || mayHaveHappened && restart != .ifChanged { self.list(key, restart) }
         guard let id = step.calledRun, let child = try await self.read(id, isLatest: false, in: service)
-        else { return }
+        else { return nil }
         let undone = UndoneSteps(in: child)
         for inner in child.orderedSteps where inner.start.key != WorkerFrame.body && inner.start.kind != .undo {
             let isFreed = restart == .exceptOnce && undone.contains(inner)
             try await self.add(inner, isFreed ? .all : restart, below: key + "/", in: service)
         }
+        return child
     }
 
-    mutating func discard(_ steps: [RunHistory.Step], below prefix: String) {
+    private mutating func discard(_ steps: [RunHistory.Step], below prefix: String) {
         self.discards += steps.filter(\.isDiscardable).map { prefix + $0.start.key }
     }
 
-    mutating func noteWrites(at key: String) {
+    private mutating func noteWrites(at key: String) {
         let keys = self.stayingWrites ?? []
         if keys.count < Self.keysMax, !keys.contains(key) { self.stayingWrites = keys + [key] }
-    }
-
-    /// For a retry without a table.
-    mutating func noteIfUnknown(
-        _ step: RunHistory.Step, of run: RunHistory, below prefix: String, in service: AgentService
-    ) {
-        guard step.start.once == true, step.start.childCall == nil, step.end?.isInterrupted ?? true else { return }
-        self.noteUnknown(step, of: run, below: prefix, in: service)
     }
 
     /// For a `once` step whose outcome is unknown. The node learns its input when the function has met it.
     private mutating func noteUnknown(
         _ step: RunHistory.Step, of run: RunHistory, below prefix: String, in service: AgentService
     ) {
-        guard (self.unsettled?.count ?? 0) + (self.interrupted?.count ?? 0) < Self.keysMax else {
+        guard self.unsettled.count + self.interrupted.count < Self.keysMax else {
             self.isComplete = false
             return
         }
         guard step.end != nil, step.end?.error != .canceled else {
-            self.interrupted?.append(prefix + step.start.key)
+            self.interrupted.append(prefix + step.start.key)
             return
         }
         let input = Self.showsValues(of: run, to: service) ? run.recordedInput(of: step) : nil
-        self.unsettled?.append(
+        self.unsettled.append(
             Unsettled(
                 step: prefix + step.start.firstKey, name: step.start.title, input: input.map(EarlierStep.shown),
                 reason: step.hasSucceeded
@@ -240,7 +247,7 @@ package struct RetryPreview: Codable, Sendable {
                 }
                 candidates.append(candidate)
             }
-            self.unsettled?.append(
+            self.unsettled.append(
                 Unsettled(
                     step: prefix + doubt.start.key, name: doubt.start.title, input: isShown ? doubt.input : nil,
                     reason: doubt.reason, candidates: candidates))

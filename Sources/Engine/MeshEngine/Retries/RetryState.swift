@@ -42,7 +42,7 @@ struct RetryState: Sendable {
     }
 
     /// Compares the step with what has its key, and parts the paths if they differ.
-    mutating func place(_ start: StepStart, prompt: String?, in run: RunHistory, _ replay: inout AttemptState.Replay)
+    mutating func place(_ start: StepStart, prompt: String?, in run: RunHistory, _ replay: AttemptState.Replay)
         -> (
             place: Place, parting: RetryPath.Parting?
         )
@@ -52,7 +52,7 @@ struct RetryState: Sendable {
         var parting: RetryPath.Parting?
         var place = Place.none
         if let known {
-            let fits = self.fits(start, prompt: prompt, copy: known, in: run, &replay)
+            let fits = self.fits(start, prompt: prompt, copy: known, in: run, replay)
             if fits, !self.hasNewFailure || known.start.facts?.isProvisional != true {
                 if known.isPinned, let index = self.table.row(withSlot: known.start.effect) {
                     self.table.claim(index, by: known.start)
@@ -87,7 +87,7 @@ struct RetryState: Sendable {
     /// False if the copy gives way. True also if an exact copy differs, since the replay then stalls.
     private func fits(
         _ start: StepStart, prompt: String?, copy: RunHistory.Step, in run: RunHistory,
-        _ replay: inout AttemptState.Replay
+        _ replay: AttemptState.Replay
     ) -> Bool {
         let old = copy.start
         let isChanged = replay.check?.isChanged == true

@@ -28,7 +28,7 @@ package struct StepFacts: Codable, Sendable {
     var hadEffect: Bool?
     /// What its earlier child has left for a new start.
     var outline: ChildOutline?
-    /// See `StepOrder`. It needs `MeshFeature.rankedSteps`.
+    /// See `StepOrder`.
     var rank: Int?
 
     // MARK: On a copy

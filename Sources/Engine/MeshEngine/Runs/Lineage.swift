@@ -33,31 +33,30 @@ package struct Lineage: Codable, Sendable {
     var earlierWrites: String?
     /// What a child starts with that replaces one of an earlier run, by the digest of its step.
     package var children: [String: Lineage]?
-    /// The ids of failed children that are retried only if the function calls them again, by `mark(ofCall:input:)`.
-    package var failedChildren: [String: String]?
     /// For the children that it retries later.
     package var acceptsChanges: Bool?
     /// The runs that may have executed its copied steps, the first one first.
     package var earlier: [String]?
-    /// It is a retry that recognizes steps by a `StepTable`. Any other has `steps` and `moved` for that.
+    /// It is a retry that recognizes steps by a `StepTable`. See `RunRecord.isRetryByPosition` for any other.
     var hasTable: Bool?
     /// A person has said that a step with another input is another effect.
     var matchesByInput: Bool?
     /// It retries a run that continues another.
     var wasContinued: Bool?
-    /// The latest of the runs that it continues which has steps to undo. It needs `MeshFeature.continuedUndo`.
+    /// The latest of the runs that it continues which has steps to undo.
     var undoable: String?
     /// The first rows of the table of a child that replaces an expired one.
     var outline: ChildOutline?
-    package var steps: EarlierSteps?
-    package var moved: MovedSteps?
-    /// The seed of a child that starts again in a retry. It names new slots in place of the run's id, which a restore
-    /// may change.
-    var seed: String?
     /// Where a retry's exchange stands in its session, if that is behind the exchanges that the retry sees.
     package var position: Int?
     /// It repeats a child that shared its parent's workspace. It may have no parent itself.
     package var hasLentWorkspace: Bool?
+
+    /// The plan of a retry by position. Its parts are not interpreted, and a record that is rewritten keeps them.
+    var steps: JSONValue?
+    var moved: JSONValue?
+    var failedChildren: [String: String]?
+    var seed: String?
 
     package init(origin: String? = nil, continuedFrom: String? = nil, identity: String? = nil) {
         self.origin = origin
@@ -76,14 +75,6 @@ package struct Lineage: Codable, Sendable {
     /// Its journal and its table lack the steps of a run that has continued.
     var followsContinuation: Bool { self.continuedFrom != nil || self.wasContinued == true }
 
-    fileprivate var withoutIdentities: Lineage {
-        var copy = self
-        copy.identity = nil
-        copy.failedChildren = nil
-        copy.children = self.children?.mapValues(\.withoutIdentities)
-        return copy
-    }
-
     /// The same for a step and for its undo.
     package static func mark(_ key: String) -> String {
         String(digest(String(key.trimmingPrefix(WorkerFrame.undoPrefix))).prefix(10))
@@ -92,17 +83,6 @@ package struct Lineage: Codable, Sendable {
     package static func mark(_ step: StepStart) -> String {
         let key = step.slot.map { $0 + step.key.dropFirst((step.of ?? step.key).count) } ?? step.key
         return String(digest(key, step.name ?? "").prefix(10))
-    }
-
-    /// - Parameter input: the digest of the call's input.
-    package static func mark(ofCall step: StepStart, input: String?) -> String {
-        String(digest(self.mark(step), input ?? "").prefix(16))
-    }
-
-    func failedChild(calledLike step: StepStart) -> String? {
-        guard let children = self.failedChildren, step.kind == .agent else { return nil }
-        return ([step.digest ?? ""] + step.earlierDigests).compactMap { children[Self.mark(ofCall: step, input: $0)] }
-            .first
     }
 
     func hasBegun(_ step: StepStart) -> Bool {
@@ -116,8 +96,8 @@ package struct Lineage: Codable, Sendable {
 
 extension RunRequest {
     /// Fixes the idempotency keys of the run's steps, unless the request has them already.
-    mutating func identify(as identity: String, in mesh: any MeshClient) {
-        if self.lineage == nil, mesh.supports(.retries) { self.lineage = Lineage(identity: identity) }
+    mutating func identify(as identity: String) {
+        if self.lineage == nil { self.lineage = Lineage(identity: identity) }
     }
 }
 
@@ -127,26 +107,9 @@ extension RunRecord {
 
     /// A child's idempotency keys come from its parent's, so a retry of the parent has them without the child's record.
     package func lineage(ofChildAt step: StepStart, in run: String) -> Lineage {
-        self.lineage(ofChildAt: step, in: run, movedFrom: nil)
-    }
-
-    func lineage(ofChildAt step: StepStart, in run: String, movedFrom twin: MovedSteps.Twin?) -> Lineage {
         var child = self.lineage?.children?[Lineage.mark(step)] ?? Lineage()
-        if let twin {
-            var earlier = step
-            earlier.slot = twin.slot
-            if !twin.isCopy, let known = self.lineage?.children?[Lineage.mark(earlier)] {
-                // Another child may have taken over the earlier key, and with it the idempotency keys.
-                child = known.withoutIdentities
-            } else {
-                child.begun = [Lineage.everyStep]
-            }
-        }
         child.identity = child.identity ?? digest(self.idempotencyKey(of: step, in: run), step.digest ?? "")
         if self.lineage?.begun?.contains(Lineage.everyStep) == true { child.begun = [Lineage.everyStep] }
-        if child.steps != nil || child.children != nil {
-            child.seed = String(digest(self.lineage?.seed ?? run, Lineage.mark(step)).prefix(8))
-        }
         return child
     }
 

@@ -124,12 +124,12 @@ struct ChildUndo {
         var fork = RunFork(code: record.writer)
         (lineage.origin, lineage.next, lineage.latest, lineage.isOpen) = (nil, nil, nil, nil)
         if isEarlier { lineage.undoable = nil }
-        if lineage.followsContinuation, actors.mesh.supports(.continuedUndo) { lineage.wasContinued = true }
+        if lineage.followsContinuation { lineage.wasContinued = true }
         lineage.continuedFrom = nil
         lineage.outline = nil
         lineage.forkedFrom = child
         lineage.identity = record.identity(of: child)
-        if record.hasLentWorkspace, actors.mesh.supports(.lentWorkspaces) { lineage.hasLentWorkspace = true }
+        if record.hasLentWorkspace { lineage.hasLentWorkspace = true }
         fork.history = record.history
         fork.isAside = true
         request.undo = .only

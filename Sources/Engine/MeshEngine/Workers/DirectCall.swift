@@ -14,13 +14,13 @@ struct DirectCall: Sendable {
     let lease: WorkerLease
 
     /// Nil unless the function has returned without a step, a chunk, usage or an error.
-    fileprivate func output(of start: RunStart, in mesh: any MeshClient) async throws -> JSONValue? {
+    fileprivate func output(of start: RunStart) async throws -> JSONValue? {
         var frame = NodeFrame.Run(start.agent, run: self.run, input: start.input, context: start.variables)
         frame.ephemeral = true
         frame.owner = self.request.owner
         frame.labels = self.request.tags?.labels
         frame.user = self.request.tags?.user
-        frame.conversation = mesh.supports(.conversations) ? true : nil
+        frame.conversation = true
         try? await self.lease.channel.send(JSON.encode(NodeFrame.run(frame)))
         guard let line = try await self.lease.channel.incoming.peek(),
             case .frame(.finish(let outcome))? = try? WorkerLine(line), outcome.error == nil, outcome.next == nil,
@@ -47,7 +47,7 @@ extension AgentService {
         do {
             self.telemetry?.metrics.countExecuting(1)
             defer { self.telemetry?.metrics.countExecuting(-1) }
-            output = try await call.output(of: start, in: self.engine.mesh)
+            output = try await call.output(of: start)
         }
         if let output { return self.history(of: call, output: output) }
         var start = start

@@ -44,18 +44,16 @@ struct WorkerChat: Sendable {
 
         /// Removes the chat that the frame continues, and adds the frame's messages. Otherwise it begins a chat.
         mutating func take(continuedBy frame: WorkerFrame.Chat) throws(AgentError) -> WorkerChat {
-            guard let key = frame.after ?? self.key(ofChatRepeatedBy: frame) else { return WorkerChat(frame) }
+            guard let key = frame.after else { return WorkerChat(frame) }
             guard var chat = self.chats.removeValue(forKey: key), let last = chat.rounds.indices.last else {
                 throw AgentError(.invalidArgument, "'after' names no chat of this execution that can go on")
             }
-            chat.rounds[last].following =
-                frame.after == nil ? Array(frame.messages[chat.sent.count...]) : frame.messages
+            chat.rounds[last].following = frame.messages
             let asking =
                 self.files.isEmpty ? nil : chat.rounds[last].following.first.flatMap { try? WorkerChat.message($0) }
             for call in asking?.toolCalls ?? [] {
                 chat.rounds[last].files[call.id] = self.files.removeValue(forKey: [call.id, call.name, call.arguments])
             }
-            chat.sent = frame.after == nil ? frame.messages : []
             return chat
         }
 
@@ -67,16 +65,6 @@ struct WorkerChat: Sendable {
             self.answered.append(key)
             if self.answered.count > Self.answeredMax { self.chats[self.answered.removeFirst()] = nil }
         }
-
-        /// SDKs up to 0.3.0 send all messages of a chat in each frame.
-        private func key(ofChatRepeatedBy frame: WorkerFrame.Chat) -> String? {
-            guard frame.recall == nil, frame.messages.count > 2 else { return nil }
-            return self.chats.first { _, chat in
-                (chat.model, chat.history) == (frame.model, frame.history)
-                    && 1..<frame.messages.count ~= chat.sent.count
-                    && frame.messages.starts(with: chat.sent)
-            }?.key
-        }
     }
 
     /// The messages of its first frame.
@@ -85,15 +73,10 @@ struct WorkerChat: Sendable {
     var transcript: Transcript?
     /// Those that the transcript lacks.
     var rounds: [Round] = []
-    private let model: String
     private let history: Int?
-    /// The messages of its latest frame, if that had all of them.
-    private var sent: [JSONValue]
 
     private init(_ frame: WorkerFrame.Chat) {
         self.first = frame.messages
-        self.sent = frame.messages
-        self.model = frame.model
         self.history = frame.history
     }
 

@@ -60,7 +60,6 @@ extension WorkerExecution {
 
     /// For `tools_of`. The node takes the steps that the agent would, such as approvals, below the frame's key.
     private func useAllTools(_ frame: WorkerFrame.MCP, key: String) async throws -> JSONValue {
-        try self.attempt.actors.mesh.require(.workspaces)
         self.attempt.state.withLock { _ = $0.lentKeys.insert(key) }
         let permissions = self.attempt.ownersService.permissions
         let tools = Result { try permissions.tools(of: frame.agent, all: true) }
@@ -126,7 +125,7 @@ extension WorkerExecution {
         }
         var reply = try await manager.ask(request, about: &transcript, in: call).reply
         chat.transcript = transcript
-        if chat.usesHistory, reply.calls != nil, sessionRun.isUpgraded { reply.usesHistory = true }
+        if chat.usesHistory, reply.calls != nil { reply.usesHistory = true }
         return reply
     }
 

@@ -13,7 +13,8 @@ extension WorkerExecution {
     package static func dryRun(_ history: RunHistory, on channel: WorkerChannel, in engine: Engine) async throws
         -> RunStall?
     {
-        try await Secrets.within(engine.release(of: history.record)) {
+        if let stall = history.record.stallOfRetryByPosition { return stall }
+        return try await Secrets.within(engine.release(of: history.record)) {
             try await self.stall(replaying: history, on: channel, in: engine)
         }
     }

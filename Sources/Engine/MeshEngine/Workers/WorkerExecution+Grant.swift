@@ -22,10 +22,9 @@ extension WorkerExecution {
         guard !self.attempt.isDryRun, self.attempt.interceptor == nil, self.order?.isExact == true else { return nil }
         var grant = self.attempt.state.withLock { state -> StepGrant? in
             let record = state.history.record
-            // A retry may answer a new key with an earlier step, or give it another idempotency key.
-            guard record.open?.isScheduled == true, record.open?.undoing == nil, state.history.undoKeys == nil,
-                record.lineage?.steps == nil, record.lineage?.undone?.isEmpty != false, state.history.spares.isEmpty
-            else { return nil }
+            guard record.open != nil, record.open?.undoing == nil, state.history.undoKeys == nil else { return nil }
+            // A step that an earlier run has undone has another idempotency key than the worker would derive.
+            guard record.lineage?.undone?.isEmpty != false else { return nil }
             // A budget may refuse a model or memory step, and an undo must wait for the undos of children.
             var grant = StepGrant(
                 seed: record.identity(of: self.attempt.id), ask: [.model, .memory, .undo],

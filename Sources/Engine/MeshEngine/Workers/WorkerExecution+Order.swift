@@ -13,9 +13,7 @@ extension WorkerExecution {
         let history = self.attempt.history
         let engine = self.attempt.service.engine
         let executesSteps = !self.attempt.isDryRun && history.record.open?.undoing == nil
-        // A node may learn the mesh's version later than the one that has written the journal.
         guard self.channel.isOrdered, !engine.settings.isEphemeral,
-            engine.mesh.supports(.positions) || history.steps.values.contains(where: { $0.start.isOrdered == true }),
             let recorded = RecordedOrder(history, executesSteps: executesSteps)
         else { return [] }
         let order = OutcomeOrder(after: recorded, of: history, on: self.channel)
@@ -24,7 +22,7 @@ extension WorkerExecution {
         return history.notes.prefix(recorded.notes)
     }
 
-    /// An older SDK would give the run's steps other keys, and so execute them again.
+    /// Stalls the run if the worker lacks a feature that its notes require. That worker would give its steps other keys.
     func stallIfWorkerLacksFeature() async throws {
         let required = self.attempt.history.notes.flatMap(\.events).compactMap { $0["requires"]?.string }
         guard let feature = required.first(where: { !self.channel.features.contains($0) }) else { return }

@@ -182,9 +182,9 @@ package final class WorkerExecution: Sendable {
             state.replay.check = replay
             state.replay.awaitsUndo = start.undo != nil
         }
-        start.conversation = SessionRun(self.attempt).isUpgraded ? true : nil
+        start.conversation = true
         start.diagnostics = self.channel.hasDiagnostics ? true : nil
-        start.derivesKeys = self.attempt.actors.mesh.supports(.derivedKeys) ? true : nil
+        start.derivesKeys = true
         start.ephemeral = self.isEphemeral
         start.files = self.attempt.frameFiles
         self.state.withLock { [undo = start.undo] in $0.undo = undo }
@@ -368,7 +368,6 @@ package final class WorkerExecution: Sendable {
         let since = self.note(clock: frame.clock)
         var start = StepStart(frame, key: key, node: self.channel.node)
         self.attempt.note(frame.serves, at: key)
-        // An order implies that every member keeps these fields.
         if self.order != nil {
             start.work?.item = frame.item.map { String($0.prefix(16)) }
             self.state.withLock { state in
@@ -376,7 +375,7 @@ package final class WorkerExecution: Sendable {
                 start.work?.turn = state.turn
             }
         }
-        if let purpose = frame.purpose, self.attempt.actors.mesh.supports(.toolCalls) {
+        if let purpose = frame.purpose {
             start.work?.purpose = purpose.stored {
                 self.contract.recordsSteps == false ? nil : Secrets.redactor.redact($0)
             }
@@ -406,12 +405,11 @@ package final class WorkerExecution: Sendable {
                 }
                 let began = wallClock() - (frame.begun == true ? (ContinuousClock.now - since).wholeMilliseconds : 0)
                 let end = try await self.follow(frames, of: step, values: start.values == true)
-                // An older SDK does not say whether the step has read its key.
+                // A worker without the feature `retries` does not say whether the step has read its key.
                 if end.keyed == true || !self.channel.features.contains(WorkerFrame.retriesFeature) {
                     _ = step.idempotencyKey
                 }
                 step.files.withLock { $0 = end.files }
-                // An order implies that every member keeps the field.
                 if self.order != nil { step.changes.withLock { $0 = end.changes } }
                 self.note(end, ofStepSince: began)
                 outcome = StepEnd(key: key, error: end.error.map { AgentError(wrapping: self.error($0)) })
