@@ -68,11 +68,6 @@ class OneNode(OldReplicaCase):
         self.cli("runs", "cancel", run)
         self.node.wait_until("the warning ends", lambda: not self.failing(), poll=0.2)
 
-    def test_a_worker_that_does_not_name_its_replica_is_kept_but_not_restarted(self):
-        self.replace("aged", before="import os; del os.environ['MESHNODE_REPLICA']")
-        self.crash("aged1.py")
-        self.assertIn("needs an SDK newer than 0.4.0", self.warning())
-
     def test_no_run_stalls_while_releases_come_back_and_old_replicas_crash(self):
         chance, release, waiting = random.Random(SEED), "1", []
 

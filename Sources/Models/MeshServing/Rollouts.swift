@@ -64,7 +64,7 @@ final class Rollouts: Sendable {
         }
         let agents = fleet.agents(of: deployment.name)
         var kept: Set<AgentCode> = []
-        for replica in replicas where round.survey.keepsReplicas {
+        for replica in replicas {
             kept.formUnion(round.activity(of: replica)?.code ?? [])
         }
         kept.formUnion(round.ledger.earlier(of: deployment.key).flatMap(\.awaited))

@@ -80,8 +80,6 @@ extension ServingService {
         }
         var survey = Survey(
             now: wallClock(), sites: sites.sorted { ($0.facts.name, $0.id) < ($1.facts.name, $1.id) })
-        survey.keepsReplicas = self.mesh.meshVersion >= MeshVersion.fifthRunFormat
-        survey.assignsDevices = self.mesh.meshVersion >= MeshVersion.reliableActors
         for (key, demand) in sites.compactMap(\.report).flatMap(\.demand) {
             survey.demand[key, default: Demand()].add(demand)
         }
@@ -95,9 +93,7 @@ extension ServingService {
 
     private func plannerNode() async -> NodeID? {
         let alive = await self.host.members().filter { $0.state == .alive }.map(\.description.id)
-        // An older member knows no roles, and all must choose the same planner.
-        return alive.filter { self.mesh.meshVersion < MeshVersion.fifthRunFormat || !self.mesh.takesOnlyAskedWork($0) }
-            .min()
+        return alive.filter { !self.mesh.takesOnlyAskedWork($0) }.min()
     }
 
     private func plan(with planner: inout Planner) async throws -> [String: Obstacle] {

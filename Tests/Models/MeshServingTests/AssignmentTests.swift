@@ -5,17 +5,15 @@ import Testing
 
 @testable import MeshServing
 
-/// Placement after the version gate: one account for each card, and devices only for replicas that have their files.
+/// Placement on GPUs: one account for each card, and devices only for replicas that have their files.
 @Suite struct AssignmentTests {
     private var mesh = TestMesh()
-
-    init() { self.mesh.survey.assignsDevices = true }
 
     @Test mutating func twoNodesOfAMachineShareOneAccount() throws {
         self.mesh.add("n1", cards: ["A": 24])
         self.mesh.add("n2", cards: ["A": 24])
         self.mesh.deployments = try ["a", "b"].map { try model($0, "gpu: {memory: 16GiB}") }
-        self.mesh.serve()
+        self.mesh.settle()
         #expect(self.mesh.summary == ["a@n1:gpu.0 ready"])
         let obstacle = try #require(self.mesh.obstacles["model/b"])
         #expect(obstacle.isLasting && obstacle.reason.contains("by model/a on another node of that machine"))
@@ -37,9 +35,9 @@ import Testing
         self.mesh.add("n1", cards: ["A": 24])
         self.mesh.add("n2", cards: ["A": 24])
         self.mesh.deployments = [try model("a", "gpu: {memory: 16GiB}")]
-        self.mesh.serve()
+        self.mesh.settle()
         self.mesh.survey.sites[0].report?.isDraining = true
-        self.mesh.serve()
+        self.mesh.settle()
         #expect(self.mesh.summary == ["a@n2:gpu.0 ready"])
     }
 
@@ -47,7 +45,7 @@ import Testing
         self.mesh.add("n1", cards: ["A": 24])
         self.mesh.deployments = try ["a", "b"].map { try model($0, "gpu: {memory: 16GiB}, replicas: {min: 0}") }
         self.mesh.demand("model/a", 1)
-        self.mesh.serve()
+        self.mesh.settle()
         self.mesh.demand("model/a", 0)
         self.mesh.demand("model/b", 1)
         for _ in 0..<3 { self.mesh.plan(after: 60) }
@@ -55,19 +53,19 @@ import Testing
         self.mesh.fetch()
         self.mesh.plan()
         #expect(self.mesh.summary == ["a@n1:gpu.0 stopping", "b@n1 starting"])
-        self.mesh.serve()
+        self.mesh.settle()
         #expect(self.mesh.summary == ["b@n1:gpu.0 ready"])
     }
 
     @Test mutating func anOldRevisionServesUntilTheNewOneHasItsFiles() throws {
         self.mesh.add("n1", cards: ["A": 24])
         self.mesh.deployments = [try model("a", "gpu: {memory: 16GiB}")]
-        self.mesh.serve()
+        self.mesh.settle()
         self.mesh.deployments = [try model("a", "gpu: {memory: 16GiB}, env: {NEW: yes}")]
         for _ in 0..<3 { self.mesh.plan(after: 60) }
         #expect(self.mesh.summary == ["a@n1:gpu.0 ready", "a@n1 starting"])
         // The free 8 GiB would do, but only for a short context.
-        self.mesh.serve(need: GPUNeed(least: 6 * gib, wanted: 16 * gib))
+        self.mesh.settle(need: GPUNeed(least: 6 * gib, wanted: 16 * gib))
         #expect(self.mesh.ledger.replicas.map(\.revision) == [self.mesh.deployments[0].revision])
         #expect(self.mesh.ledger.replicas.map(\.bytes) == [16 * gib])
     }
@@ -77,7 +75,7 @@ import Testing
         self.mesh.deployments = try ["a", "b"].map { try model($0, "gpu: {memory: 6GiB}, replicas: {min: 0}") }
         for key in ["model/a", "model/b"] {
             self.mesh.demand(key, 1)
-            self.mesh.serve(need: GPUNeed(least: 6 * gib, wanted: 16 * gib))
+            self.mesh.settle(need: GPUNeed(least: 6 * gib, wanted: 16 * gib))
             self.mesh.demand(key, 0)
             self.mesh.plan(after: 60)
         }
@@ -89,11 +87,11 @@ import Testing
         self.mesh.deployments = try ["a", "b"].map { try model($0, "gpu: {memory: 6GiB}, replicas: {min: 0}") }
         self.mesh.deployments[1].gpu = Deployment.GPURequest(bytes: 0, isEstimated: true)
         self.mesh.demand("model/a", 1)
-        self.mesh.serve(need: GPUNeed(least: 6 * gib, wanted: 16 * gib))
+        self.mesh.settle(need: GPUNeed(least: 6 * gib, wanted: 16 * gib))
         self.mesh.demand("model/a", 0)
         self.mesh.plan(after: 60)
         self.mesh.demand("model/b", 1)
-        self.mesh.serve(need: GPUNeed(least: 6 * gib, wanted: 16 * gib))
+        self.mesh.settle(need: GPUNeed(least: 6 * gib, wanted: 16 * gib))
         #expect(self.mesh.summary == ["b@n1:gpu.0 ready"])
         #expect(self.mesh.ledger.replicas.map(\.bytes) == [16 * gib])
     }
@@ -103,10 +101,10 @@ import Testing
         self.mesh.add("n2", cards: ["B": 24])
         let spec = #"gpu: {memory: 8GiB}, prefers: [{weight: 5, when: 'name == "n1"'}]"#
         self.mesh.deployments = [try model("a", spec)]
-        self.mesh.serve(need: GPUNeed(least: 20 * gib, wanted: 20 * gib))
+        self.mesh.settle(need: GPUNeed(least: 20 * gib, wanted: 20 * gib))
         #expect(self.mesh.summary == ["a@n2:gpu.0 ready"])
         self.mesh.deployments = [try model("b", spec)]
-        self.mesh.serve(need: GPUNeed(least: 30 * gib, wanted: 30 * gib))
+        self.mesh.settle(need: GPUNeed(least: 30 * gib, wanted: 30 * gib))
         let obstacle = try #require(self.mesh.obstacles["model/b"])
         #expect(self.mesh.summary == [] && obstacle.isLasting)
         #expect(obstacle.reason.hasSuffix("n2: its largest GPU has 24.0GiB, 30.0GiB needed"))
@@ -122,7 +120,7 @@ import Testing
             let pin = WeightsPin(source: source, commit: name, checksums: ["a.gguf": name])
             self.mesh.apply(.pin(key: "model/a", pin: pin))
         }
-        self.mesh.serve()
+        self.mesh.settle()
         #expect(self.mesh.summary == ["a@n2:gpu.0 ready"])
         #expect(self.mesh.ledger.pin(of: "model/a")?.commit == "first")
         self.mesh.deployments = [try model("a", "source: 'hf://acme/a/b.gguf', gpu: {memory: 8GiB}")]
@@ -130,7 +128,7 @@ import Testing
         #expect(self.mesh.ledger.pin(of: "model/a") == nil)
     }
 
-    @Test mutating func aLedgerOfTheLastReleaseKeepsItsReplicasAndCountsThemByCard() throws {
+    @Test mutating func aLedgerWithoutUUIDsKeepsItsReplicasAndCountsThemByCard() throws {
         self.mesh.add("n1", cards: ["A": 24])
         self.mesh.add("n2", cards: ["A": 24])
         self.mesh.deployments = try ["a", "b"].map { try model($0, "gpu: {memory: 16GiB}") }
@@ -140,7 +138,7 @@ import Testing
              "reason": "", "createdAt": 1, "readyAt": 2, "isStopping": false}]}
             """
         self.mesh.ledger = try JSON.decode(Ledger.self, from: Array(stored.utf8))
-        self.mesh.serve()
+        self.mesh.settle()
         #expect(self.mesh.summary == ["a@n1:gpu.0 ready"])
         #expect(self.mesh.ledger.replicas.map(\.id) == [1])
     }
@@ -149,7 +147,7 @@ import Testing
         self.mesh.add("n1", cards: ["A": 24])
         self.mesh.survey.sites[0].report?.devices[0].total = 24_564 << 20
         self.mesh.deployments = try [("a", 8), ("b", 16), ("c", 24)].map { try model($0, "gpu: {memory: \($1)GiB}") }
-        self.mesh.serve()
+        self.mesh.settle()
         #expect(self.mesh.obstacles["model/b"]?.reason.hasPrefix("n1: 16384MiB needed on 1 GPU") == true)
         #expect(self.mesh.obstacles["model/b"]?.reason.contains("of 24564MiB, with 8192MiB reserved") == true)
         #expect(self.mesh.obstacles["model/c"]?.reason == "n1: its largest GPU has 24564MiB, 24576MiB needed")
@@ -164,25 +162,5 @@ extension TestMesh {
             labels += [Label("gpu.\(index).uuid", card.key), Label("gpu.\(index).memory.total", "\(card.value)GiB")]
         }
         self.add(name, capabilities: labels)
-    }
-
-    /// Downloads end. Replicas report `need`, or else the size in their definition.
-    fileprivate mutating func fetch(need: GPUNeed? = nil) {
-        for replica in self.ledger.replicas {
-            let bytes = self.deployments.first { $0.key == replica.key }?.gpu?.bytes ?? 0
-            self.apply(.need(id: replica.id, need: need ?? GPUNeed(least: bytes, wanted: bytes)))
-        }
-    }
-
-    /// Like `settle`, with downloads that end at once.
-    fileprivate mutating func serve(need: GPUNeed? = nil) {
-        for _ in 0..<50 {
-            let version = self.ledger.version
-            self.plan()
-            self.fetch(need: need)
-            self.advance()
-            if self.ledger.version == version { return }
-        }
-        Issue.record("the plan does not settle: \(self.summary)")
     }
 }

@@ -14,7 +14,6 @@ struct KeptReplicaTests {
         }
         var mesh = TestMesh()
         for name in ["n1", "n2"] { mesh.add(name) }
-        mesh.survey.keepsReplicas = true
         mesh.deployments = [releases[0]]
         var open: [AgentCode: Int] = [:]
         var retired: Set<Int> = []
@@ -52,7 +51,6 @@ struct KeptReplicaTests {
         let releases = try (0..<4).map { try deployment("shop", "command: [v\($0)]", kind: "Worker") }
         var mesh = TestMesh()
         for name in ["n1", "n2"] { mesh.add(name) }
-        mesh.survey.keepsReplicas = true
         var open: [AgentCode: Int] = [:]
         var restarted: Set<Int> = []
         /// The files of the first release have been overwritten.

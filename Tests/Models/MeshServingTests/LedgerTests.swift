@@ -32,6 +32,7 @@ import Testing
         var (planners, copies) = ([Planner(), Planner()], [Ledger(), Ledger()])
         var (state, ledger, inTransit) = (ActorState(), Ledger(), [LedgerActor.Command]())
         var starts = 0
+        var assigned: Set<Int> = []
 
         for _ in 0..<1_500 {
             mesh.survey.now += 300
@@ -51,13 +52,19 @@ import Testing
                 let envelope = Envelope(Message(id: MessageID(using: &random), body: JSON.encode(command)), kind: .ask)
                 let answer = try LedgerActor().turn(envelope, path: ActorPath("/l"), at: mesh.survey.now, state: &state)
                 ledger = try JSON.decode(Ledger.self, from: answer.reply)
+                assigned.formUnion(ledger.replicas.filter { $0.bytes > 0 }.map(\.id))
             case 55..<73:
                 let result = supervisors[node].reconcile(ledger) { key in mesh.deployments.first { $0.key == key } }
                 starts += result.starts.count
                 if !result.reports.isEmpty { inTransit.append(.report(changes: result.reports)) }
             case 73..<88:
                 guard let replica = running.randomElement(using: &random) else { break }
-                replica.phase = replica.stopBy == nil ? .ready(port: 1) : .ended(failure: nil)
+                if replica.stopBy == nil, replica.entry.isUnassigned {
+                    let bytes = replica.deployment.gpu?.bytes ?? 0
+                    replica.request(GPUNeed(least: bytes, wanted: bytes))
+                } else {
+                    replica.phase = replica.stopBy == nil ? .ready(port: 1) : .ended(failure: nil)
+                }
             case 88..<94:
                 mesh.demand(
                     "model/m\(Int.random(in: 0..<5, using: &random))", Int.random(in: 0...2, using: &random) * 8)
@@ -80,6 +87,7 @@ import Testing
             }
         }
         #expect(starts >= 10)
+        #expect(assigned.count >= 3)
 
         // No reservation is left once the definitions are gone.
         (mesh.ledger, mesh.deployments) = (ledger, [])

@@ -9,10 +9,7 @@ import Testing
     @Test("no card is overbooked, and every model that fits is served", arguments: 0..<24 as Range<UInt64>)
     func servesEveryModelThatFits(seed: UInt64) throws {
         var simulation = try PlannerSimulation(seed: seed)
-        // A third of the seeds begin behind the version gate.
-        let gate = seed % 3 == 0 ? 60 : 0
-        for step in 0..<200 {
-            if step == gate { try simulation.openGate() }
+        for _ in 0..<200 {
             try simulation.disturb()
             try simulation.step()
         }
@@ -45,8 +42,6 @@ private struct PlannerSimulation {
     /// When each download ends, by node, key and revision.
     private var downloads: [String: UInt64] = [:]
 
-    private var isGateOpen: Bool { self.mesh.survey.assignsDevices }
-
     init(seed: UInt64) throws {
         self.random = RandomSource(seed: seed)
         // Two machines have two nodes each. The nodes of the second number its cards differently.
@@ -65,11 +60,6 @@ private struct PlannerSimulation {
                     name: "m\(number)", size: size, isEstimated: isEstimated, minimum: number == 0 ? 1 : 0,
                     download: download))
         }
-        try self.define()
-    }
-
-    mutating func openGate() throws {
-        self.mesh.survey.assignsDevices = true
         try self.define()
     }
 
@@ -152,9 +142,8 @@ private struct PlannerSimulation {
         self.supervisors[node] = Supervisor(node: "n\(node)", boot: self.mesh.survey.sites[node].boot)
     }
 
-    /// Models with `memory: auto` cannot be applied before the gate opens.
     private mutating func define() throws {
-        self.mesh.deployments = try self.models.filter { self.isGateOpen || !$0.isEstimated }.map { each in
+        self.mesh.deployments = try self.models.map { each in
             var deployment = try model(
                 each.name,
                 "gpu: {memory: \(each.size)GiB}, env: {REVISION: r\(each.revision)}, "
@@ -183,20 +172,15 @@ private struct PlannerSimulation {
         let replicas = self.mesh.ledger.replicas
         for replica in replicas {
             let earlier = before.replicas.first { $0.id == replica.id }
-            // Nodes of the last release count by node, and what they have reserved stays when the gate opens.
             if let card = self.card(of: replica), earlier?.bytes != replica.bytes {
-                let sharing = replicas.filter {
-                    self.card(of: $0) == card && (self.isGateOpen || $0.node == replica.node)
-                }
+                let sharing = replicas.filter { self.card(of: $0) == card }
                 try #require(sharing.bytes <= Self.sizes[card, default: 0] * gib, "overbooked: \(self.mesh.summary)")
-                try #require(!self.isGateOpen || self.hasFile(replica), "a download holds a GPU: \(self.mesh.summary)")
+                try #require(self.hasFile(replica), "a download holds a GPU: \(self.mesh.summary)")
             }
-            if self.isGateOpen, replica.isStopping, earlier?.isReady == true, let key = Self.successor(of: replica) {
+            if replica.isStopping, earlier?.isReady == true, let key = Self.successor(of: replica) {
                 let canStart = replicas.contains { $0.key == key && $0.isStarting && self.hasFile($0) }
                 try #require(canStart, "evicted for a download: \(self.mesh.summary)")
             }
-            let isNewFormat = replica.isUnassigned || replica.uuids != nil || replica.assignedAt != nil
-            try #require(self.isGateOpen || !isNewFormat, "a new field before the gate: \(replica)")
         }
     }
 

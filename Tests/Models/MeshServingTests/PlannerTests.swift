@@ -39,8 +39,8 @@ import Testing
         mesh.deployments = [
             try model("a", #"gpu: {memory: 20GiB}, prefers: [{weight: 5, when: 'zone == "west"'}]"#),
             try model("b", "gpu: {memory: 20GiB, count: 2}"),
-            try model("c", #"gpu: {memory: 1GiB}, requires: 'zone == "east" && gpu.uuid == "GPU-0"'"#),
-            try deployment("d", #"command: [w], requires: 'gpu.uuid == "GPU-2"'"#, kind: "Worker"),
+            try model("c", #"gpu: {memory: 1GiB}, requires: 'zone == "east" && gpu.uuid == "n1-0"'"#),
+            try deployment("d", #"command: [w], requires: 'gpu.uuid == "n1-2"'"#, kind: "Worker"),
         ]
         mesh.settle()
         #expect(
@@ -81,10 +81,12 @@ import Testing
         mesh.demand("model/a", 0)
         mesh.demand("model/b", 1)
         mesh.plan(after: 4)
-        #expect(mesh.summary == ["a@n1:gpu.0 ready"])
+        mesh.fetch()
+        mesh.plan()
+        #expect(mesh.summary == ["a@n1:gpu.0 ready", "b@n1 starting"])
         #expect(mesh.obstacles["model/b"]?.isLasting == false)
         mesh.plan(after: 1)
-        #expect(mesh.summary == ["a@n1:gpu.0 stopping"])
+        #expect(mesh.summary == ["a@n1:gpu.0 stopping", "b@n1 starting"])
         mesh.settle()
         mesh.demand("model/b", 0)
         mesh.settle(after: 100)
@@ -97,7 +99,8 @@ import Testing
         var turns: [String] = []
         for _ in 0..<125 {
             mesh.settle(after: 1)
-            if turns.last != mesh.summary.first { turns += mesh.summary }
+            let ready = mesh.summary.filter { $0.hasSuffix("ready") }
+            if turns.last != ready.first { turns += ready }
         }
         #expect(turns.map { $0.prefix(1) } == ["a", "b", "a", "b", "a"])
     }
@@ -145,11 +148,11 @@ import Testing
         #expect(mesh.summary == ["a@n2:gpu.0 ready"])
         mesh.survey.sites[1].boot = 2
         mesh.plan()
-        #expect(mesh.summary == ["a@n2:gpu.0 starting"])
+        #expect(mesh.summary == ["a@n2 starting"])
         mesh.settle()
         mesh.survey.sites[1].report?.isDraining = true
         mesh.plan()
-        #expect(mesh.summary == ["a@n2:gpu.0 ready", "a@n3:gpu.0 starting"])
+        #expect(mesh.summary == ["a@n2:gpu.0 ready", "a@n3 starting"])
         mesh.settle()
         #expect(mesh.summary == ["a@n3:gpu.0 ready"])
         mesh.deployments = []
@@ -166,7 +169,8 @@ import Testing
         mesh.deployments = [try model("a", gpu + "replicas: {min: 3}, env: {NEW: yes}")]
         for _ in 0..<10 {
             mesh.plan(after: 1)
-            #expect(mesh.ledger.replicas.count { !$0.isReady } <= 1)
+            #expect(mesh.ledger.replicas.count { !$0.isReady && !$0.isUnassigned } <= 1)
+            #expect(mesh.ledger.replicas.count(where: \.isStarting) <= 1)
             #expect(mesh.ledger.replicas.count(where: \.isReady) >= readyMin)
             mesh.advance()
         }

@@ -30,7 +30,7 @@ struct TestMesh {
     mutating func add(_ name: String, gpus: [Int] = [], zone: String = "", capabilities: [Label] = []) {
         let labels =
             gpus.enumerated().flatMap {
-                [Label("gpu.\($0).memory.total", "\($1)GiB"), Label("gpu.\($0).uuid", "GPU-\($0)")]
+                [Label("gpu.\($0).memory.total", "\($1)GiB"), Label("gpu.\($0).uuid", "\(name)-\($0)")]
             }
             + capabilities
         self.survey.sites.append(
@@ -50,20 +50,32 @@ struct TestMesh {
 
     mutating func apply(_ change: Ledger.Change) { self.ledger.apply(change, at: self.survey.now) }
 
-    /// Starting replicas become ready, and stopping ones end.
-    mutating func advance() {
+    /// Downloads end. Replicas report `need`, or else the size in their definition.
+    mutating func fetch(need: GPUNeed? = nil) {
+        for replica in self.ledger.replicas {
+            let bytes = self.deployments.first { $0.key == replica.key }?.gpu?.bytes ?? 0
+            self.apply(.need(id: replica.id, need: need ?? GPUNeed(least: bytes, wanted: bytes)))
+        }
+    }
+
+    /// Downloads end, starting replicas that have their devices become ready, and stopping ones end.
+    mutating func advance(need: GPUNeed? = nil) {
+        self.fetch(need: need)
         for replica in self.ledger.replicas {
             self.apply(replica.isStopping ? .release(id: replica.id, failure: nil) : .ready(id: replica.id))
+            // A worker's replica is replaced only once its node has reported which code it serves.
+            guard let site = self.survey.sites.firstIndex(where: { $0.id == replica.node }) else { continue }
+            self.survey.sites[site].report?.replicas[replica.id] = NodeReport.Activity()
         }
     }
 
     /// Plans and advances until nothing changes.
-    mutating func settle(after seconds: UInt64 = 0) {
+    mutating func settle(after seconds: UInt64 = 0, need: GPUNeed? = nil) {
         self.survey.now += seconds * 1000
         for _ in 0..<50 {
             let version = self.ledger.version
             self.plan()
-            self.advance()
+            self.advance(need: need)
             if self.ledger.version == version { return }
         }
         Issue.record("the plan does not settle: \(self.summary)")

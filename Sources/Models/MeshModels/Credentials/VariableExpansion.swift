@@ -4,7 +4,7 @@ internal import MeshRuns
 
 /// A text in which `${NAME}` and `${NAME:-DEFAULT}` were replaced by variables of the daemon, and `$${` by `${`.
 ///
-/// Names are in capitals. A name that is not set stays as it is written, since earlier releases replaced nothing.
+/// Names are in capitals. A name that is not set stays as it is written, since a definition may mean that text.
 package struct VariableExpansion {
     private(set) var text = ""
     /// What the variables have contributed, without surrounding white space.

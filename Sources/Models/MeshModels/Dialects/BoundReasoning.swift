@@ -21,7 +21,7 @@ struct BoundReasoning {
 
     /// Returns the index of the newest message with signed thinking, if that thinking is among what was removed.
     ///
-    /// Thinking of earlier releases has no binding, and stays.
+    /// Thinking that was stored without a binding stays.
     static func removeStale(from messages: inout [ChatMessage], tools: [ToolDescription]) -> Int? {
         guard let last = messages.lastIndex(where: { $0.reasoning?.binding != nil }) else { return nil }
         var prefix = Self(messages, tools)

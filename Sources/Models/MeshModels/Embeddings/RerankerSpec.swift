@@ -23,7 +23,7 @@ package struct RerankerSpec: Sendable, Decodable {
         guard let given = try spec.optional("reranking", as: JSONValue.self), !given.asksForNothing else { return nil }
         if spec.isLenient {
             guard given["enabled"]?.bool != false else { return nil }
-            // 0.5.0 ignored the section. Such a file must not begin to fail, or to send its passages to a provider.
+            // A stored file may have any such section. It must neither fail nor send its passages to a provider.
             let hasServer = given["endpoint"]?.string != nil || given["provider"]?.string == "mesh"
             guard given["enabled"]?.bool == true, hasServer else {
                 let keys = (given.object ?? [:]).map { String($0.key.prefix(64)) }.sorted().joined(separator: ", ")
@@ -82,7 +82,7 @@ extension RerankerSpec: RetrievalModel {
 }
 
 extension JSONValue {
-    /// 0.5.0 accepts such a `reranking` in every file.
+    /// Whether this `reranking` is empty or off, which every file may say.
     fileprivate var asksForNothing: Bool {
         let empty: [JSONValue] = [.null, false, [], ""]
         return self.object?.values.allSatisfy { $0.asksForNothing } ?? empty.contains(self)

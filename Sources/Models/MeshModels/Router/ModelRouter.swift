@@ -111,7 +111,7 @@ final class ModelRouter: LimitedModel {
     }
 
     private func outlastsOutage(of candidate: ModelCandidate, _ request: ChatRequest) async throws -> Bool {
-        try await self.client.capacity?.call(candidate.demand(of: request))?.outlastsOutage() == true
+        try await self.client.capacity?.call(candidate.demand(of: request)).outlastsOutage() == true
     }
 
     private func ask(

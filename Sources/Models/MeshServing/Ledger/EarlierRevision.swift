@@ -5,7 +5,7 @@ struct EarlierRevision: Codable, Hashable, Sendable {
 
     var key: String
     var revision: String
-    /// As JSON. Nil if it is too large, or if the connections of its processes do not name their replica.
+    /// As JSON. Nil if it is too large.
     var definition: String?
     /// What it has served, and the current definition does not.
     var code: Set<AgentCode> = []

@@ -1,7 +1,7 @@
 /// Which replicas exist, where they run, and what they reserve. This is replicated state and a stored format.
 ///
 /// The reservations on a device never exceed its memory, whatever changes are proposed. Times are in milliseconds
-/// since 1970. Pins, needs, UUIDs and replicas without devices wait for `MeshVersion.reliableActors`.
+/// since 1970.
 struct Ledger: Codable, Hashable, Sendable {
     struct Replica: Codable, Hashable, Sendable {
         var id = 0

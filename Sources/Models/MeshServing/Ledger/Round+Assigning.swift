@@ -3,9 +3,8 @@ internal import MeshCapabilities
 // A replica with `gpu` starts in two steps. It is placed without devices, fetches its files, and reports what it needs.
 // Only then are other replicas evicted and devices assigned, so a download holds no GPU and stops no model.
 extension Round {
-    /// Records the UUIDs for replicas that were placed before the version gate. Their processes go on.
+    /// Records the UUIDs for stored replicas that have memory reserved and no UUIDs. Their processes go on.
     mutating func identifyCards() {
-        guard self.survey.assignsDevices else { return }
         for replica in self.ledger.replicas where replica.uuids == nil && replica.bytes > 0 {
             guard let site = self.survey.site(replica.node), site.boot == replica.boot else { continue }
             let uuids = site.devices.filter { replica.devices.contains($0.name) }.compactMap(\.uuid)
@@ -19,7 +18,7 @@ extension Round {
         var chosen = offers.first { $0.choose(in: expected) != nil }
         // Without room that nobody else expects, replicas queue one at a time, so that no node downloads in vain.
         if chosen == nil, !self.live(goal.deployment.key).contains(where: \.isUnassigned) {
-            chosen = self.cheapestEviction(for: goal, among: offers, isPatient: true)?.offer
+            chosen = self.cheapestEviction(for: goal, among: offers)
         }
         guard let chosen else {
             self.recordObstacle(for: goal.deployment)

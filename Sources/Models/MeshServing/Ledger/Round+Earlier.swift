@@ -5,16 +5,16 @@ internal import MeshWorkers
 extension Round {
     /// A replica that is starting or stopping may also have taken runs.
     mutating func rememberEarlier(of deployment: Deployment) {
-        guard deployment.kind == .worker, self.survey.keepsReplicas, ReleaseID(deployment.name) == nil else { return }
+        guard deployment.kind == .worker, ReleaseID(deployment.name) == nil else { return }
         let replicas = self.ledger.replicas(of: deployment.key).filter { $0.isKept != true }
         let current = self.code(of: replicas.filter { $0.revision == deployment.revision })
         for replica in replicas where replica.revision != deployment.revision {
-            guard let activity = self.activity(of: replica), let code = activity.code, !code.isEmpty else { continue }
+            guard let activity = self.activity(of: replica), !activity.code.isEmpty else { continue }
             var earlier =
                 self.ledger.earlier(of: replica) ?? EarlierRevision(key: replica.key, revision: replica.revision)
             earlier.definition = activity.definition
-            earlier.code.formUnion(code.subtracting(current))
-            earlier.lost.subtract(code)
+            earlier.code.formUnion(activity.code.subtracting(current))
+            earlier.lost.subtract(activity.code)
             self.apply(.remember(earlier: earlier))
         }
         for var earlier in self.ledger.earlier(of: deployment.key) {
@@ -49,8 +49,7 @@ extension Round {
     /// Returns why its runs should not wait for the replica, or nil if they should.
     private mutating func restart(_ earlier: EarlierRevision) -> String? {
         guard let deployment = Deployment(earlier) else {
-            return "that needs an SDK newer than 0.4.0, and a definition of at most "
-                + "\(EarlierRevision.definitionBytesMax >> 10) KiB"
+            return "that needs a definition of at most \(EarlierRevision.definitionBytesMax >> 10) KiB"
         }
         let offers = self.unclaimedOffers(for: deployment)
         let failure = self.ledger.failures(of: deployment, at: self.survey.now).last?.reason

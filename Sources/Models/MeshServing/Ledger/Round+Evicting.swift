@@ -4,20 +4,17 @@ extension Round {
     /// After this wait a deployment may evict a busy one, which has then had at least as long.
     static let turnLength: UInt64 = 30_000
 
-    /// The offer at which the fewest replicas must stop. Among equals, the first.
-    func cheapestEviction(
-        for goal: Goal, among offers: [Offer], isPatient: Bool = false
-    ) -> (offer: Offer, victims: [Ledger.Replica])? {
+    /// The offer at which the fewest replicas must stop, now or after their turn. Among equals, the first.
+    func cheapestEviction(for goal: Goal, among offers: [Offer]) -> Offer? {
         let options = offers.compactMap { offer in
-            self.victims(for: goal, at: offer, isPatient: isPatient).map { (offer: offer, victims: $0) }
+            self.victims(for: goal, at: offer, isPatient: true).map { (offer: offer, victims: $0) }
         }
-        guard isPatient else { return options.min { $0.victims.count < $1.victims.count } }
         // An idle replica that can go now is cheaper than a busy one that must first have its turn.
         let ranks = options.map { option in
             let mustWait = !option.victims.isEmpty && self.victims(for: goal, at: option.offer) == nil
             return (mustWait ? 1 : 0, option.victims.count)
         }
-        return ranks.indices.min { ranks[$0] < ranks[$1] }.map { options[$0] }
+        return ranks.indices.min { ranks[$0] < ranks[$1] }.map { options[$0].offer }
     }
 
     /// The replicas to stop so that the goal fits. Empty if those that are stopping suffice, and nil if nothing does.

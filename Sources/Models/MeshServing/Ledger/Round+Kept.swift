@@ -3,7 +3,7 @@
 extension Round {
     /// Keeps or stops a replica whose replacement is ready.
     mutating func retire(_ replica: Ledger.Replica, of deployment: Deployment, _ reason: String) {
-        guard deployment.kind == .worker, self.survey.keepsReplicas else { return self.stop(replica, reason) }
+        guard deployment.kind == .worker else { return self.stop(replica, reason) }
         // A kept replica cannot stand in for this one: it may stop by a count from before this one's last run began.
         guard let code = self.code(onlyIn: replica, among: self.live(replica.key)) else { return }
         if code.isEmpty { self.stop(replica, reason) } else { self.apply(.keep(id: replica.id)) }
@@ -30,7 +30,7 @@ extension Round {
     /// Nil if its node has not answered.
     private func code(onlyIn replica: Ledger.Replica, among all: [Ledger.Replica]) -> Set<AgentCode>? {
         let others = all.filter { $0.id != replica.id }
-        return self.activity(of: replica)?.code?.subtracting(self.code(of: others))
+        return self.activity(of: replica)?.code.subtracting(self.code(of: others))
     }
 
     func activity(of replica: Ledger.Replica) -> NodeReport.Activity? {

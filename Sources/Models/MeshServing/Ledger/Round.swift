@@ -65,7 +65,7 @@ struct Round {
                 self.stop(replica, reason)
             } else if replica.isReady {
                 outgoing.append((replica, reason))
-            } else if self.activity(of: replica)?.code?.isEmpty != false {
+            } else if self.activity(of: replica)?.code.isEmpty != false {
                 // A worker that has connected is about to be ready, and may have taken runs already.
                 self.stop(replica, reason)
             }
@@ -171,7 +171,7 @@ struct Round {
     /// Adds a replica with `bytes` on each of the devices. Returns false if the ledger is full.
     mutating func reserve(_ replica: Ledger.Replica, bytes: Int = 0, on devices: [GPUDevice]) -> Bool {
         var replica = replica
-        if self.survey.assignsDevices, bytes > 0 {
+        if bytes > 0 {
             // Only `assign` counts the replicas of other nodes.
             replica.awaitsDevices = true
             if self.apply(.reserve(replica: replica, capacities: [])) {
@@ -192,16 +192,13 @@ struct Round {
     private mutating func place(_ goal: Goal) -> Bool {
         let deployment = goal.deployment
         let offers = self.unclaimedOffers(for: deployment)
-        if self.survey.assignsDevices, deployment.gpu != nil { return self.placeWithoutDevices(goal, among: offers) }
+        if deployment.gpu != nil { return self.placeWithoutDevices(goal, among: offers) }
         for offer in offers {
             guard let devices = offer.choose(in: self.ledger) else { continue }
             let replica = self.replica(of: deployment, at: offer, among: offers.count)
             return self.reserve(replica, bytes: offer.request.bytes, on: devices)
         }
         self.recordObstacle(for: deployment)
-        if let best = self.cheapestEviction(for: goal, among: offers) {
-            self.evict(best.victims, for: goal, at: best.offer.site)
-        }
         return false
     }
 

@@ -25,8 +25,8 @@ struct NodeReport: Codable, Sendable {
         var progress = ""
         var requests = 0
         var tokensPerSecond: Double?
-        /// What a worker serves. Nil from a node of 0.4.
-        var code: Set<AgentCode>?
+        /// The code that a worker serves.
+        var code: Set<AgentCode> = []
         /// It is kept, and has not taken new runs for a while.
         var isRetired: Bool?
         /// See `EarlierRevision.definition`.
@@ -70,10 +70,6 @@ struct Survey: Sendable {
     var demand: [String: Demand] = [:]
     /// Each worker's runs that wait or execute. Its demand can be higher, to keep a replica.
     var workerRuns: [String: Int] = [:]
-    /// Every member understands `Ledger.Change.keep`.
-    var keepsReplicas = false
-    /// Every member understands `Ledger.Change.assign`, pins and UUIDs.
-    var assignsDevices = false
     /// Counted after the reports were made. Nil in most rounds.
     var openRuns: [AgentCode: Int]?
 
@@ -81,7 +77,7 @@ struct Survey: Sendable {
 
     /// The ids of the nodes that have one of the site's cards, and its own.
     func nodes(sharingCardsWith site: Site) -> [String] {
-        let uuids = Set(self.assignsDevices ? site.devices.compactMap(\.uuid) : [])
+        let uuids = Set(site.devices.compactMap(\.uuid))
         return [site.id] + self.sites.filter { !uuids.isDisjoint(with: $0.devices.compactMap(\.uuid)) }.map(\.id)
     }
 
@@ -89,7 +85,6 @@ struct Survey: Sendable {
     ///
     /// When a replica ends, only its own node reads the card at once. Another would take that memory for foreign use.
     func sharingReadings() -> Survey {
-        guard self.assignsDevices else { return self }
         let readings = self.sites.flatMap { $0.report?.devices ?? [] }.compactMap { device in
             device.uuid.map { ($0, device.free) }
         }

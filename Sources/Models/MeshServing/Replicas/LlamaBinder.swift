@@ -25,7 +25,6 @@ struct LlamaBinder: Sendable {
     func bind() async throws -> EngineBinding {
         guard self.deployment.gpu != nil else { return try await self.withoutReservation() }
         self.claim.replica.progress = "estimating"
-        let canBeRaised = self.claim.replica.entry.awaitsDevices == true
         let (trial, unusable) = try await self.trial()
         let tools = self.tools(trial)
         let settings = tools.settings
@@ -49,9 +48,7 @@ struct LlamaBinder: Sendable {
         }
         var binding = try await self.bound(to: self.claim.acquire(need))
         let reserved = self.claim.replica.entry.bytes
-        // While a member is older, the ledger has only the written size, and the context must not shrink for that.
-        let exceeds = !canBeRaised && binding.devices.allSatisfy { $0.free >= need.wanted }
-        let chosen = try await search.largest(within: exceeds ? need.wanted : reserved)
+        let chosen = try await search.largest(within: reserved)
         binding.use(chosen, isSet: settings.context != nil)
         if chosen.bytes > written {
             binding.fit.warnings.append(

@@ -68,7 +68,7 @@ final class LocalReplica: Sendable {
             NodeReport.Activity(
                 progress: $0.progress, requests: $0.requests,
                 tokensPerSecond: $0.tokens > 0 && $0.seconds > 0 ? $0.tokens / $0.seconds : nil, code: code.served,
-                isRetired: code.isRetired, definition: code.namesReplica ? self.deployment.json : nil,
+                isRetired: code.isRetired, definition: code.served.isEmpty ? nil : self.deployment.json,
                 fit: $0.fit)
         }
     }

@@ -14,8 +14,7 @@ struct EngineProxy: Sendable {
         var replica: Int
         var path: String
         var traceparent: String?
-        /// Nil from 0.3.0, which sends only JSON.
-        var contentType: String?
+        var contentType: String
     }
 
     /// The first byte of each message to the caller.
@@ -55,7 +54,7 @@ struct EngineProxy: Sendable {
             var body = Array(request.dropFirst(line.count + 1))
             if body.isEmpty { body = try await pipe.receive() ?? [] }
             var sent = EngineFaults.Sample(
-                path: call.path, contentType: call.contentType ?? "application/json", body: body)
+                path: call.path, contentType: call.contentType, body: body)
             let posted = ContinuousClock.now
             let response = try await self.post(sent, trace: call.traceparent, to: port, faults: replica.faults)
             let status = Int(response.status.code)

@@ -90,7 +90,7 @@ final class PeerFiles: MeshService {
         await self.askOthers(.cachedPin(key: key), for: WeightsPin.self).values.first { $0.source == source }
     }
 
-    /// Leaves out the members that do not answer, such as those of an earlier version.
+    /// Leaves out the members that do not answer.
     private func askOthers<Answer: Decodable & Sendable>(_ question: Question, for _: Answer.Type) async
         -> [NodeID: Answer]
     {

@@ -18,8 +18,8 @@ struct ReplicaFetch {
 
     /// The revision to pin. Nil for a whole repository whose commit the hub does not tell, which is left to the engine.
     ///
-    /// With `prefersCache`, or if the cached files have no known commit, as those of 0.6.0, the hub is not asked.
-    func resolve(prefersCache: Bool) async throws -> WeightsPin? {
+    /// If the cached files have no known commit, the hub is not asked.
+    func resolve() async throws -> WeightsPin? {
         if let repository = self.sources.repository {
             var commit = repository.namedCommit
             if commit == nil, !self.hub.isOffline { commit = try? await self.hub.commit(of: repository) }
@@ -28,9 +28,9 @@ struct ReplicaFetch {
         var hub = self.hub
         var cached = try await self.cache.pin(of: self.sources)
         let cannotMove = self.sources.files.allSatisfy { $0.namedCommit != nil }
-        if let cached, prefersCache || cannotMove || cached.commit == nil { return cached }
+        if let cached, cannotMove || cached.commit == nil { return cached }
         if cached == nil { cached = await self.peers.cachedPin(of: self.replica.entry.key, source: self.sources.name) }
-        if let cached, prefersCache || cannotMove || cached.commit == nil { return cached }
+        if let cached, cannotMove || cached.commit == nil { return cached }
         if cached != nil { hub.rateLimitTimeout = .zero }
         do { return try await self.resolve(on: hub) } catch {
             guard let cached, !Task.isCancelled else { throw error }

@@ -18,8 +18,6 @@ final class WeightsPins: Sendable {
         self.ledger = ledger
     }
 
-    private var canPin: Bool { self.mesh.meshVersion >= MeshVersion.reliableActors }
-
     /// The revision that a replica must serve. The model's first replica chooses it.
     func pin(for fetch: ReplicaFetch) async throws -> WeightsPin {
         let (key, source) = (fetch.replica.entry.key, fetch.sources.name)
@@ -31,7 +29,7 @@ final class WeightsPins: Sendable {
             try? await self.ledger.refresh()
             pin = self.pinned(key, source)
             fetch.replica.progress = "choosing the revision"
-            if pin == nil, let resolved = try await fetch.resolve(prefersCache: !self.canPin) {
+            if pin == nil, let resolved = try await fetch.resolve() {
                 pin = try await self.propose(resolved, for: key)
             }
         }
@@ -47,7 +45,7 @@ final class WeightsPins: Sendable {
         }
     }
 
-    /// Handles the replicas that started without a pin, as during an upgrade. The first one's revision is pinned, and
+    /// Handles the replicas that started without a pin. The first one's revision is pinned, and
     /// those with another are replaced.
     func changes(for replicas: [LocalReplica]) -> [Ledger.Change] {
         let running = Set(replicas.filter { !$0.hasEnded && $0.stopBy == nil }.map(\.entry.id))
@@ -55,7 +53,6 @@ final class WeightsPins: Sendable {
             served = served.filter { running.contains($0.key) }
             return served
         }
-        guard self.canPin else { return [] }
         let ledger = self.ledger.current
         return ledger.replicas.compactMap { entry -> Ledger.Change? in
             guard entry.isReady, let own = served[entry.id], self.isCurrent(own, for: entry.key) else { return nil }
@@ -80,7 +77,7 @@ final class WeightsPins: Sendable {
     /// Returns the pin that has won.
     private func propose(_ pin: WeightsPin, for key: String) async throws -> WeightsPin {
         let deadline = ContinuousClock.now + Self.proposalTimeout
-        while self.canPin, self.isCurrent(pin, for: key) {
+        while self.isCurrent(pin, for: key) {
             try? await self.ledger.send(.report(changes: [.pin(key: key, pin: pin)]))
             if let winner = self.pinned(key, pin.source) { return winner }
             guard ContinuousClock.now < deadline else {
