@@ -53,7 +53,7 @@ private func declaredContract(_ bytes: [UInt8]) {
     guard let contract = try? JSON.decode(ActorContract.self, from: bytes) else { return }
     do { try contract.check(of: "orders") } catch { return }
     let stored = try? JSON.decode(ActorContract.self, from: JSON.encode(contract))
-    require(stored?.hasRules == contract.hasRules, "an accepted contract cannot be read again")
+    require(stored != nil, "an accepted contract cannot be read again")
     require(stored?.timeout == contract.timeout, "a contract came back with another timeout")
 }
 

@@ -10,6 +10,6 @@ package protocol ReplayingHost: RunHost {
     func skip(_ scope: String)
     /// Runs `branch` until it has passed the steps below `scope` that must be undone. Usually there are none.
     func collectUndos(below scope: String, from branch: @escaping @Sendable () async -> Void) async
-    /// Stalls the run, because the step's record does not fit the code. It returns only on a node that cannot do that.
+    /// Stalls the run, because the step's record does not fit the code. It ends only by throwing.
     func stall(at key: String, because reason: String) async throws
 }

@@ -142,8 +142,8 @@ public final class RunContext: Sendable {
             }
             let reason = "branch \(index) was recorded as failed, and does not fail now"
             try await host.stall(at: failure.key, because: reason)
-            // The node cannot stall runs. Running the branch once more would repeat its steps under new keys.
-            throw AgentError(.unsupported, reason, hint: "upgrade the node, which then stalls such a run")
+            // Running the branch once more would repeat its steps under new keys.
+            throw AgentError(.unsupported, reason)
         }
         let results = await self.branches(elements, contexts, body) { $0.result.isFailure }.sorted {
             $0.index < $1.index

@@ -7,9 +7,9 @@ package struct Snapshot: Codable, Hashable, Sendable {
     package var store: String
     /// Lists the buckets of its `Manifest`. Nil if it has no files.
     package var root: Piece?
-    /// The scratch space that goes with these files. It needs `MeshFeature.scratchSpace`.
+    /// The scratch space that goes with these files.
     package var scratch: ScratchMark?
-    /// The root of the base with which these files began, which may no longer be kept. It needs `MeshFeature.overlays`.
+    /// The root of the base with which these files began, which may no longer be kept.
     package var base: Piece?
 
     package init(emptyIn store: String) { self.store = store }

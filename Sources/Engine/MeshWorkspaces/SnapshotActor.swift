@@ -119,7 +119,7 @@ package struct SnapshotActor: CommandActor {
         for (lender, ids) in owners.sorted(by: { $0.key < $1.key }) where lender != store {
             totals.borrowed = (totals.borrowed ?? [:]).merging([lender: ids.count], uniquingKeysWith: +)
             turn.hold(ids, in: lender, as: store)
-            if PlantedBug.current == .unheldBase { turn.release(store, in: lender) }
+            if planted(.unheldBase) { turn.release(store, in: lender) }
         }
     }
 

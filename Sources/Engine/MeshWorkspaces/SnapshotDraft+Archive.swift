@@ -15,7 +15,7 @@ extension SnapshotDraft {
         var members = 0
         while let member = try await archive.next() {
             members += 1
-            guard members <= 2 * self.limits.count else { throw self.limits.refusal }
+            guard members <= 2 * WorkspaceLimits.count else { throw WorkspaceLimits.refusal }
             guard let path = try place(member.path) else {
                 guard member.kind == .directory else { throw Self.invalid(member, "has no name") }
                 continue
@@ -44,7 +44,7 @@ extension SnapshotDraft {
                 content = first.content
             case .file(let size):
                 try self.checkLimits(adding: size - (self[path]?.size ?? 0))
-                guard size <= self.limits.bytes - bytes else { throw self.limits.refusal }
+                guard size <= WorkspaceLimits.bytes - bytes else { throw WorkspaceLimits.refusal }
                 content = try await self.store(for: path, size: size) { try await archive.read($0) }
             }
             var entry = FileEntry(content, mode: member.mode, modified: member.modified)

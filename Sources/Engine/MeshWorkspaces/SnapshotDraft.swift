@@ -9,13 +9,14 @@ package final class SnapshotDraft {
     private static let chunksMax = 128
     /// Above this, a chunk is worth a search among those of all files.
     private static let searchAfterBytes = 256 << 10
+    /// Each entry beyond this count raises that size.
+    private static let cheapSearchCount = 50_000
     /// The ids of a snapshot's packs travel in one message. Those that it borrows are limited in their base.
     private static let packsMax = 2_000
 
     /// As of the last `save`.
     package private(set) var base: Manifest
     package let reader: PackReader
-    package let limits: WorkspaceLimits
     private let writer: PackWriter
     private var changes: [WorkPath: FileEntry?] = [:]
     /// By their digests.
@@ -30,9 +31,6 @@ package final class SnapshotDraft {
         self.base = base
         self.reader = PackReader(actors)
         self.writer = PackWriter(actors, lender: isOfBase ? base.snapshot.store : nil)
-        // A node may learn the mesh's version later than the one that has written a larger snapshot.
-        let isLarge = !WorkspaceLimits.ofOlderMembers.admit(count: base.count, bytes: base.size)
-        self.limits = isLarge || actors.mesh.meshVersion >= MeshVersion.sixthRunFormat ? .current : .ofOlderMembers
         self.count = base.count
         self.size = base.size
     }
@@ -41,7 +39,9 @@ package final class SnapshotDraft {
 
     /// Throws if it has more than a snapshot may.
     package func checkLimits(adding bytes: Int = 0) throws(MeshError) {
-        guard self.count <= self.limits.count, bytes <= self.limits.bytes - self.size else { throw self.limits.refusal }
+        guard self.count <= WorkspaceLimits.count, bytes <= WorkspaceLimits.bytes - self.size else {
+            throw WorkspaceLimits.refusal
+        }
     }
 
     /// Sets or removes just this entry. The caller sees to it that every entry's parent is a directory.
@@ -182,7 +182,7 @@ package final class SnapshotDraft {
     private func piece(for bytes: [UInt8]) async throws -> Piece {
         let digest = contentDigest(of: bytes)
         // The search visits every entry, so a large snapshot needs more to gain.
-        let worthBytes = max(Self.searchAfterBytes, 16 * (self.base.count - WorkspaceLimits.ofOlderMembers.count))
+        let worthBytes = max(Self.searchAfterBytes, 16 * (self.base.count - Self.cheapSearchCount))
         if self.known[digest] == nil, !self.knowsAll, self.newBytes + bytes.count > worthBytes {
             for bucket in self.base.buckets.values { bucket.entries.values.forEach(self.remember) }
             self.knowsAll = true

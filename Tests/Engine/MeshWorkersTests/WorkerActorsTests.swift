@@ -130,13 +130,9 @@ extension FakeWorker {
 
 @Suite("Actors in workers", .timeLimit(.minutes(1)))
 struct WorkerActorsTests {
-    private func withNodes(_ body: (WorkerHub, WorkerHub) async throws -> Void) async throws {
-        try await Nodes.with(version: MeshVersion.reliableActors, body)
-    }
-
     @Test("turns go ahead without the state, and finish in order", arguments: [false, true])
     func ahead(isPiped: Bool) async throws {
-        try await self.withNodes { near, far in
+        try await Nodes.with { near, far async throws in
             let worker = try await FakeWorker.ofRooms(on: isPiped ? far : near, knownTo: near)
             let room = try await Room(on: near)
             try room.call(1)
@@ -164,7 +160,7 @@ struct WorkerActorsTests {
 
     @Test("an actor starts again if a new leader lacks its first write", arguments: [false, true])
     func takeover(isLost: Bool) async throws {
-        try await self.withNodes { hub, _ in
+        try await Nodes.with { hub, _ async throws in
             let worker = try await FakeWorker.ofRooms(on: hub)
             let room = try await Room(on: hub)
             try room.call(1)
@@ -183,7 +179,7 @@ struct WorkerActorsTests {
 
     @Test("a keyed call has the id of its key, and its stored id as the seed of its runs")
     func visibleID() async throws {
-        try await self.withNodes { hub, _ in
+        try await Nodes.with { hub, _ async throws in
             let worker = try await FakeWorker.ofRooms(on: hub)
             let room = try await Room(on: hub)
             try room.call(1, key: Fingerprint(high: 7, low: 8))
@@ -204,7 +200,7 @@ struct WorkerActorsTests {
             (#","timers":[{"name":"t","after_ms":1}]"#, "", false), (#","start":[{"agent":"a"}]"#, "", false),
         ])
     func reads(inner: String, outer: String, isValid: Bool) async throws {
-        try await self.withNodes { hub, _ in
+        try await Nodes.with { hub, _ async throws in
             let worker = try await FakeWorker.ofRooms(on: hub)
             let room = try await Room(on: hub)
             try room.call(1, "get")
@@ -219,7 +215,7 @@ struct WorkerActorsTests {
 
     @Test("a worker's death is charged to a turn only if the worker had no other", arguments: [1, 2] as [UInt64])
     func death(turns: UInt64) async throws {
-        try await self.withNodes { hub, _ in
+        try await Nodes.with { hub, _ async throws in
             let worker = try await FakeWorker.ofRooms(on: hub)
             let rooms = try await [Room(on: hub), Room(on: hub)]
             for _ in rooms { _ = try await worker.next() }
@@ -234,7 +230,7 @@ struct WorkerActorsTests {
 
     @Test("a turn that takes too long fails, and its worker is told to stop")
     func timeout() async throws {
-        try await self.withNodes { hub, _ in
+        try await Nodes.with { hub, _ async throws in
             let worker = try await FakeWorker.ofRooms(on: hub, adding: #","timeout_ms":30"#)
             let room = try await Room(on: hub)
             try room.call(1)
@@ -249,7 +245,7 @@ struct WorkerActorsTests {
 
     @Test("an actor is placed beside its worker, and ends when a newer version is on another node")
     func placement() async throws {
-        try await self.withNodes { near, far in
+        try await Nodes.with { near, far async throws in
             let old = try await FakeWorker.ofRooms("old", on: near, knownTo: far, adding: #","version":"1""#)
             #expect(try near.runners.preferredHost(for: Room.definition) == nil)
             #expect(try far.runners.preferredHost(for: Room.definition) == NodeID(high: 0, low: 1))

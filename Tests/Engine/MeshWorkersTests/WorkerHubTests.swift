@@ -11,13 +11,13 @@ final class Nodes: Sendable {
     struct Node: MeshClient {
         let localNode: NodeID
         let nodes: Nodes
-        var meshVersion = MeshVersion.entries
+        let meshVersion = MeshVersion.current
         let isDraining = false
 
         var members: [NodeID] { self.nodes.services.withLock { $0.keys.sorted() } }
         func name(of node: NodeID) -> String { "n\(node.low)" }
         func leads(actor path: ActorPath) -> Bool { true }
-        func requireExtensions() {}
+        func awaitMesh() {}
         func call(_ message: OutgoingMessage) async throws -> MessageReply { throw CancellationError() }
         func definition(named name: String) -> ActorDefinition? { nil }
         func definitions(ofKind kind: String) -> [ActorDefinition] { [] }
@@ -45,12 +45,10 @@ final class Nodes: Sendable {
         return hub
     }
 
-    static func with(version: UInt16 = MeshVersion.entries, _ body: (WorkerHub, WorkerHub) async throws -> Void)
-        async rethrows
-    {
+    static func with(_ body: (WorkerHub, WorkerHub) async throws -> Void) async rethrows {
         let nodes = Nodes()
         let hubs = [1, 2].map { number in
-            let node = Node(localNode: NodeID(high: 0, low: UInt64(number)), nodes: nodes, meshVersion: version)
+            let node = Node(localNode: NodeID(high: 0, low: UInt64(number)), nodes: nodes)
             let hub = WorkerHub(
                 mesh: node, waitersMax: 2, logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
             nodes.services.withLock { $0[node.localNode] = hub.meshExtension.services }

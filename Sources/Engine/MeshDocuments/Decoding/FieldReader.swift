@@ -133,7 +133,7 @@ public struct FieldReader {
         }
     }
 
-    /// Reads a field that 0.2.0 ignored in an Astromesh file. Such a file must still load, so there an error is a warning.
+    /// Reads a field that a stored Astromesh file may have in any form. It must load, so there an error is a warning.
     package func newer<Value>(_ key: String, _ read: () throws -> Value?) throws -> Value? {
         do { return try read() } catch let error as DocumentError where self.decoder.isLenient {
             self.warn(key, "is ignored: \(error.message)")

@@ -2,8 +2,7 @@ package import MeshAPI
 
 /// Shares out what model providers can serve among the calls of a mesh.
 package protocol ProviderCapacity: Sendable {
-    /// Nil while the mesh has an older member.
-    func call(_ request: ProviderRequest) -> (any ProviderCall)?
+    func call(_ request: ProviderRequest) -> any ProviderCall
     /// Adds to the usage ledger what no step counts. The current `ModelCaller` pays.
     func count(_ usage: Usage, of model: String, isPriced: Bool)
 }

@@ -31,7 +31,7 @@ package final class InMemoryMesh: PartitionedMesh {
     package let localNode: NodeID
     package let isDraining = false
     package let isDurable = false
-    package let meshVersion = MeshVersion.entries
+    package let meshVersion = MeshVersion.current
     package let placement = Placement(cluster: ClusterID(high: 0, low: 0), partitions: 1)
     package let leaderships = [Partition(index: 0): UInt64(1)]
     private let name: String
@@ -81,7 +81,7 @@ package final class InMemoryMesh: PartitionedMesh {
 
     package var members: [NodeID] { [self.localNode] }
     package func name(of node: NodeID) -> String { self.name }
-    package func requireExtensions() {}
+    package func awaitMesh() {}
     package func leads(actor path: ActorPath) -> Bool { true }
     package func definition(named name: String) -> ActorDefinition? { self.definitions(name) }
     package func definitions(ofKind kind: String) -> [ActorDefinition] { [] }

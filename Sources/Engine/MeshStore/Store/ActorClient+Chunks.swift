@@ -30,15 +30,13 @@ extension ActorClient {
     }
 
     func put(_ bytes: ArraySlice<UInt8>, at index: Int, of blob: Blob) async throws {
-        let verb: ChunkActor.Verb =
-            self.isForRemoval && self.mesh.meshVersion >= MeshVersion.fifthRunFormat ? .putForRemoval : .put
+        let verb: ChunkActor.Verb = self.isForRemoval ? .putForRemoval : .put
         var message = verb.message(count: blob.chunkCount)
         message += bytes
         // The log would have a durable message beside the state that it becomes. The reply to an ephemeral one also
-        // waits for the commit of that state. A leader of 0.4.0 would take it even on a full disk.
+        // waits for the commit of that state.
         _ = try await self.transfer(
-            message, to: blob.chunk(index),
-            as: self.mesh.meshVersion >= MeshVersion.fifthRunFormat ? .ephemeral : .durable,
+            message, to: blob.chunk(index), as: .ephemeral,
             taking: blob.chunkCount > Self.smallChunksMax && bytes.count > Blob.chunkBytes / 4 ? Self.turns.puts : nil)
     }
 

@@ -14,7 +14,7 @@ package struct ChunkActor: InlineActor {
         case claim = 3
         case release = 4
         case remove = 5
-        /// A `put` that is never refused. It needs protocol 11.
+        /// A `put` that is never refused.
         case putForRemoval = 6
 
         func message(count: Int = 0) -> [UInt8] {

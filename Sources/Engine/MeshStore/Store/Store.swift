@@ -64,8 +64,8 @@ public final class Store: MeshService {
     public func answer(_ request: [UInt8]) async -> [UInt8] { [] }
     public func receive(notice: [UInt8]) { self.changes.fire() }
 
-    /// Throws `unavailable` until every member has the store.
-    public func checkAvailable() async throws { try await self.actors.mesh.requireExtensions() }
+    /// Waits briefly until this node has joined its mesh, and throws `unavailable` if it has not.
+    public func checkAvailable() async throws { try await self.actors.mesh.awaitMesh() }
 
     // MARK: Reading
 

@@ -66,7 +66,7 @@ public final class Subjects: MeshService {
         _ subject: String, _ payload: [UInt8], headers: [String: String] = [:], in namespace: String? = nil
     ) async throws {
         try NamePattern.checkName(subject, as: "subject")
-        try await self.mesh.requireExtensions()
+        try await self.mesh.awaitMesh()
         let head = Head(subject: subject, headers: headers, namespace: namespace)
         var candidates: [String: [NodeID]] = [:]
         for (node, groups) in await self.offer(payload, self.mesh.members.map { ($0, head) }) {

@@ -2,7 +2,7 @@ public import MeshAPI
 public import MeshCore
 public import MeshMailboxes
 
-/// What a worker declares of an actor beside its name and its path. Storing it needs `MeshVersion.reliableActors`.
+/// What a worker declares of an actor beside its name and its path.
 public struct ActorContract: Codable, Hashable, Sendable {
     public struct Method: Codable, Hashable, Sendable {
         public var name: String
@@ -65,9 +65,6 @@ public struct ActorContract: Codable, Hashable, Sendable {
 
     var reads: [String]? { self.methods?.filter { $0.readonly == true }.map(\.name) }
     var methodSet: MethodSet? { self.reads.map(MethodSet.init) }
-
-    /// It changes how the actor runs, and does not only describe it.
-    public var hasRules: Bool { self.retryPolicy != nil || self.timeout != nil || self.version != nil }
 
     public func check(of actor: String) throws(MeshError) {
         guard let complaint = self.complaint else { return }

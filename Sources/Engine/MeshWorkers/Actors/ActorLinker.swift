@@ -59,7 +59,6 @@ struct ActorLinker: Sendable {
 
     func route(for order: TurnOrder) -> ActorRoute {
         var route = self.actor.anyWorker
-        guard self.hub.knowsActorMethods else { return route }
         route.need = self.actor.need(of: order)
         route.suspicion = self.hub.state.withLock { $0.actorRouter.suspicion(of: order.envelope.message.id) }
         return route
@@ -81,7 +80,7 @@ struct ActorLinker: Sendable {
     /// The leader knows neither needs nor suspects when it places an actor, so a move for one of these takes a pipe.
     mutating func choose(for wanted: ActorRoute, mayLeave: Bool) -> Choice {
         let isUsable = self.isUsable(for: wanted)
-        guard self.hub.knowsActorMethods, !isUsable || !self.isChosen else { return .stay }
+        guard !isUsable || !self.isChosen else { return .stay }
         let roster = self.hub.rosterChanges.version
         let route = self.hub.route(
             wanted, versions: self.actor.spec.versions, from: isUsable ? self.link?.instance : nil)
@@ -117,7 +116,7 @@ struct ActorLinker: Sendable {
         self.unlink()
         let (hub, deadline, roster) = (self.hub, ContinuousClock.now + limit, self.hub.rosterChanges.version)
         let route = first ?? hub.route(wanted, versions: self.actor.spec.versions, from: nil)
-        let target = self.target(of: route)
+        let target = WorkerTarget.actorRoute(route)
         self.number += 1
         (self.searchDeadline, self.chosen) = (deadline, (.now, roster))
         if self.task == nil, let connection = hub.state.withLock({ $0.table.takeLocal(target) }) {
@@ -145,7 +144,7 @@ struct ActorLinker: Sendable {
         switch finding {
         case .local(let connection, let route):
             self.task = nil
-            guard let slot = self.hub.openSlot(on: connection, for: self.target(of: route), to: self.receiver(runner))
+            guard let slot = self.hub.openSlot(on: connection, for: .actorRoute(route), to: self.receiver(runner))
             else {
                 Self.searchAgain(in: runner)
                 return .searching
@@ -165,7 +164,7 @@ struct ActorLinker: Sendable {
     func discard(_ finding: Finding) {
         switch finding {
         case .local(let connection, let route):
-            self.hub.change { $0.release(.local(connection: connection), of: self.target(of: route)) }
+            self.hub.change { $0.release(.local(connection: connection), of: .actorRoute(route)) }
         case .piped(let link): link.close()
         case .nothing: break
         }
@@ -173,10 +172,6 @@ struct ActorLinker: Sendable {
 
     private static func searchAgain(in runner: WorkerRunner) {
         Alarm.set(within: Self.searchPause) { runner.post(.found(.nothing)) }
-    }
-
-    private func target(of route: ActorRoute) -> WorkerTarget {
-        self.hub.knowsActorMethods ? .actorRoute(route) : route.general
     }
 
     private func receiver(_ runner: WorkerRunner) -> ActorLink.Receiver {

@@ -34,7 +34,7 @@ public struct ActorCode: Codable, Hashable, Sendable {
     }
 }
 
-/// The workers that may run an actor's next turn. Only nodes with `MeshVersion.reliableActors` can read it.
+/// The workers that may run an actor's next turn.
 public struct ActorRoute: Codable, Hashable, Sendable {
     /// What a message asks of the code.
     enum Need: Codable, Hashable, Sendable {
@@ -97,7 +97,7 @@ public struct ActorRoute: Codable, Hashable, Sendable {
         self.path = pattern.shapeText
     }
 
-    /// The target that every release can read.
+    /// The target of all workers of the actor, whatever their code.
     var general: WorkerTarget { self.deployed.map { .deployed(worker: $0) } ?? .actor(self.name) }
 
     func admits(_ worker: WorkerView) -> Bool {

@@ -83,7 +83,6 @@ final class ServedActor: Sendable {
             throw refusal("the namespace of \(order.path) has no actor at \(sending.path)")
         }
         if let starts = answer.starts {
-            guard hub.knowsActorMethods else { throw refusal("a turn can start a run once all members are upgraded") }
             let origin = TurnStarts.Origin(message: order.envelope.message.id, key: answer.key)
             turn.sendings += try TurnStarts.sendings(starts, of: origin, at: order.path)
         }

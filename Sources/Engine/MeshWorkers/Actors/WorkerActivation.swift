@@ -195,7 +195,7 @@ struct WorkerActivation: Sendable {
             let answer = try WorkerAnswer(frame, to: self.actor.visibleID(of: order, in: code), retry: retry)
             let turn = try self.actor.permittedTurn(of: answer, to: order, in: code, hub: self.hub)
             for (key, value) in answer.changes { self.state[key] = value }
-            if self.firstVersion == nil, !order.isRead, code?.methods != nil, self.hub.knowsActorMethods {
+            if self.firstVersion == nil, !order.isRead, code?.methods != nil {
                 // An order does not count the turns that were still running before it.
                 self.firstVersion = order.basis == .running ? .max : order.version
             }
@@ -238,7 +238,7 @@ struct WorkerActivation: Sendable {
         case .frozen: return .interrupted
         case .disconnected(let wasAlone):
             let order = self.turns[0]
-            let mayRepeat = self.hub.knowsActorMethods && (!order.isEphemeral || order.isRead)
+            let mayRepeat = !order.isEphemeral || order.isRead
             // With turns ahead, the worker may have died in a later one before it had written this answer.
             guard mayRepeat, !wasAlone || given > 1, self.linker.link?.suspicion != AgentRoute.suspicionMax else {
                 return .crashed("its worker disconnected")

@@ -4,9 +4,6 @@ public import MeshPlacement
 internal import Synchronization
 
 extension WorkerHub {
-    /// Whether every member knows contracts of actors and `ActorRoute`.
-    public var knowsActorMethods: Bool { self.mesh.meshVersion >= MeshVersion.reliableActors }
-
     /// Like `WorkerActorSpec(definition)`, but decodes each spec once.
     public func spec(of definition: ActorDefinition) -> WorkerActorSpec? { self.served(definition)?.spec }
 
@@ -35,7 +32,6 @@ extension WorkerHub {
     /// The other node that should host a new activation, because it has the worker for it. That worker counts the
     /// activation until its node's next report.
     func expectActivation(of actor: ServedActor) -> NodeID? {
-        guard self.knowsActorMethods else { return nil }
         let name = self.mesh.name(of: self.mesh.localNode)
         return self.state.withLock { state in
             let home = ActorRouter.home(

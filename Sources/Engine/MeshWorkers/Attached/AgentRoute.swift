@@ -7,7 +7,7 @@ public struct WorkerVersion: Codable, Hashable, Sendable {
 
     public init(version: String?, source: String?) { (self.version, self.source) = (version, source) }
 
-    /// What the first Python SDK sends if no version was given. It sends no `source`.
+    /// The version that counts as missing if no `source` comes with it.
     private static let placeholder = "0.1.0"
 
     /// As a contract has them.

@@ -158,7 +158,7 @@ final class WorkerSlot: Sendable {
         }
     }
 
-    /// Older nodes do not name a route, and would take the farewell for the worker's mistake.
+    /// Tells an actor's link why its slot ends. The reader of any other slot would take that for the worker's mistake.
     func say(_ farewell: ActorFarewell) {
         guard case .actorRoute = self.target else { return }
         self.tell([farewell.rawValue])

@@ -19,8 +19,6 @@ final class WorkerConnection: Sendable {
         var slots: [Int: WorkerSlot] = [:]
         var isOpen = false
         var wasSentAway = false
-        /// Its welcome lacked a feature that it knows, because a member was not upgraded.
-        var awaitsUpgrade = false
         /// What the worker was last told. Nil until its welcome.
         var isOnStandby: Bool?
         var isOrdered = false
@@ -143,14 +141,6 @@ final class WorkerConnection: Sendable {
         guard self.state.withLock({ !exchange(&$0.wasSentAway, with: true) }) else { return }
         self.post(["type": "drain"])
         self.drain()
-    }
-
-    /// Has a worker connect again once the mesh can offer it more, since only a welcome lists the features.
-    func checkUpgrade() {
-        guard self.state.withLock({ $0.awaitsUpgrade && $0.isOnStandby != nil }), self.hub.knowsActorMethods else {
-            return
-        }
-        self.sendAway()
     }
 
     /// Notices that the worker has frozen or thawed. The workers of an SDK that reports no `source` may never answer pings.
@@ -328,8 +318,6 @@ final class WorkerConnection: Sendable {
         let further = (hello.features ?? []).filter { !["order", "diagnostics"].contains($0) && $0.utf8.count <= 32 }
         let limits = self.key?.isLimited == true ? [WorkerKey.limitedFeature] : []
         self.state.withLock { $0.features = further.prefix(16) + limits }
-        // A new mesh learns its version within moments, and the welcome depends on it.
-        if self.features.contains(Self.actorMethods) { try? await self.hub.mesh.requireExtensions() }
         var welcome = self.welcome()
         guard case .attach(let register) = purpose else {
             self.state.withLock { $0.isOpen = true }
@@ -376,16 +364,12 @@ final class WorkerConnection: Sendable {
             "a worker attached", metadata: ["instance": "\(hello.instance)", "serves": "\(agents + actors)"])
     }
 
+    /// Every welcome lists all features, because SDKs use only those that it names.
     private func welcome() -> JSONObject {
-        var features: [JSONValue] = [
+        let features: [JSONValue] = [
             "deploys", "chat", "chat_options", "approvers", "search", "undo_on_failure", "flow_control", "triggers",
-            "end_user",
+            "end_user", .string(Self.actorMethods),
         ]
-        if self.hub.knowsActorMethods {
-            features.append(.string(Self.actorMethods))
-        } else if self.features.contains(Self.actorMethods) {
-            self.state.withLock { $0.awaitsUpgrade = true }
-        }
         return [
             "type": "welcome", "protocol": .integer(Self.version), "node": .string(self.node),
             "features": .array(features),

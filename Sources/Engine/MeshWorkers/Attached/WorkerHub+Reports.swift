@@ -7,8 +7,6 @@ internal import Synchronization
 // How nodes tell each other of their workers. A change of the workers goes to every member until that has acknowledged
 // it. A change of their load goes at once to the members that wait for them, and otherwise once a second.
 extension WorkerHub: MeshService {
-    /// Until the mesh is upgraded, reports are repeated and expire.
-    private static let reportLife = Duration.seconds(15)
     /// Between two rounds of messages.
     private static let reportPause = Duration.milliseconds(5)
     private static let acknowledgement = Array("true".utf8)
@@ -24,7 +22,7 @@ extension WorkerHub: MeshService {
         return self.take(update: request) ?? self.take(report: request) ? Self.acknowledgement : []
     }
 
-    /// Learns the workers of these members now, and not with their next reports. Older members answer with nothing.
+    /// Learns the workers of these members now, and not with their next reports.
     public func fetchReports(of nodes: [NodeID]) async {
         await withDiscardingTaskGroup { group in
             for node in nodes { group.addTask { _ = self.take(report: await self.ask(node, [])) } }
@@ -68,8 +66,6 @@ extension WorkerHub: MeshService {
     public func run() async {
         await withDiscardingTaskGroup { group in
             var reported = self.news.version
-            var lastSent = ContinuousClock.now
-            var lastActive = ContinuousClock.Instant?.none
             while (try? await self.news.wait(after: reported)) != nil {
                 let version = self.news.version
                 let members = self.mesh.members
@@ -79,27 +75,15 @@ extension WorkerHub: MeshService {
                 for connection in self.state.withLock({ Array($0.connections.values) }) {
                     connection.checkPulse()
                     connection.checkStandby()
-                    connection.checkUpgrade()
                 }
                 for request in self.takeSuspectNews() {
                     for node in members where node != self.mesh.localNode {
                         group.addTask { _ = await self.ask(node, request) }
                     }
                 }
-                if self.mesh.meshVersion >= MeshVersion.fourthRunFormat {
-                    let report = self.report()
-                    for (node, errand) in self.errands(for: report, among: members) {
-                        group.addTask { await self.perform(errand, with: report, at: node) }
-                    }
-                } else {
-                    if self.state.withLock({ !$0.table.local.isEmpty }) || !self.waitingHere.isEmpty {
-                        lastActive = .now
-                    }
-                    // Empty reports go on for a moment, in case the first one is lost.
-                    let isActive = lastActive.map { .now - $0 < ReportPeer.pause * 3 } ?? false
-                    guard hasNews || isActive && .now - lastSent >= ReportPeer.pause else { continue }
-                    group.addTask { await self.broadcast() }
-                    lastSent = .now
+                let report = self.report()
+                for (node, errand) in self.errands(for: report, among: members) {
+                    group.addTask { await self.perform(errand, with: report, at: node) }
                 }
                 if hasNews { try? await Task.sleep(for: Self.reportPause) }
             }
@@ -210,13 +194,10 @@ extension WorkerHub: MeshService {
     }
 
     private func forgetNodes(except members: [NodeID]) {
-        let expires = self.mesh.meshVersion < MeshVersion.fourthRunFormat
         let hasChanged = self.state.withLock { state in
             let count = state.table.remote.count
             state.peers = state.peers.filter { members.contains($0.key) }
-            state.table.remote = state.table.remote.filter {
-                members.contains($0.key) && (!expires || .now - $0.value.received < Self.reportLife)
-            }
+            state.table.remote = state.table.remote.filter { members.contains($0.key) }
             return state.table.remote.count < count
         }
         if hasChanged { self.noteDeaths() }

@@ -53,7 +53,7 @@ public struct WorkerView: Codable, Hashable, Sendable {
     public var instance: String
     /// The `kind: Worker` that started it.
     public var worker: String?
-    /// The id of that worker's replica. Nil from an SDK of 0.4.0.
+    /// The id of that worker's replica. Nil if its `hello` names none.
     public var replica: String?
     /// Only of a worker that `meshnode deploy` has defined.
     package var release: ReleaseID?
@@ -73,7 +73,7 @@ public struct WorkerView: Codable, Hashable, Sendable {
     public var draining = false
     /// By agent.
     public var versions: [String: WorkerVersion]?
-    /// By actor. Nil from a node of 0.6.0.
+    /// The code that it serves, by the actor's name. Nil if it serves no actor.
     public var actorCode: [String: ActorCode]?
     /// It hands out outcomes in the journal's order.
     public var ordered: Bool?
@@ -135,6 +135,6 @@ struct WorkerReport: Codable, Sendable {
     var departed: [WorkerView]
     /// How many executions wait on this node for a worker.
     var waiting: [WorkerTarget: Int]
-    /// Grows when anything but the `WorkerLoad` changes. Nil from a node of 0.3.0.
+    /// Grows when anything but the `WorkerLoad` changes. Nil after a guess, so that no update fits.
     var roster: Int?
 }
