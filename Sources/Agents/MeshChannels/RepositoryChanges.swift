@@ -90,7 +90,7 @@ struct RepositoryChanges {
 
     private func load(_ number: Int, since cursor: Int) async throws -> Ticket {
         let ticket = try await Ticket(number, client: self.client, service: self.service, publicURL: nil)
-        if !ticket.isStored, ticket.mayExpire { ticket.record.since = cursor }
+        if !ticket.isStored { ticket.record.since = cursor }
         return ticket
     }
 }

@@ -91,7 +91,6 @@ actor RepositoryPoller {
     }
 
     private func poll() async throws -> [ChannelTrouble] {
-        try await self.service.engine.mesh.awaitSupport(of: .forgeChannels)
         var stored = try await KeptValue<RepositoryRecord>(at: self.source.path, using: self.service.actors)
         if let other = stored.value, other != self.saved {
             (self.record, self.saved) = (other, other)
@@ -223,7 +222,7 @@ actor RepositoryPoller {
     private func findTicket(ofPull number: Int) async throws {
         let json: JSONValue?
         do { json = try await self.client.getIfPresent("/pulls/\(number)") } catch {
-            if self.service.engine.mesh.supports(.ticketExpiry) { self.agenda.postpone(number) }
+            self.agenda.postpone(number)
             throw error
         }
         // A postponed change has only its number.
@@ -242,7 +241,7 @@ actor RepositoryPoller {
         self.agenda.open.insert(number)
         var failure: ForgeFailure?
         if let serial {
-            if ChannelFlaw.current == .droppedChange { self.agenda.didRead(number, serial: serial) }
+            if planted(.droppedChange) { self.agenda.didRead(number, serial: serial) }
             do {
                 let isWhole = try await TicketInbox(ticket, began: self.record?.began ?? 0).read()
                 if isWhole { self.agenda.didRead(number, serial: serial) }
@@ -270,7 +269,6 @@ actor RepositoryPoller {
         var numbers: [Int] = []
         var emptied: [Int: ContinuousClock.Instant] = [:]
         while (try? await Task.sleep(for: TicketExpiry.pause(of: self.source, records: numbers.count))) != nil {
-            guard self.service.engine.mesh.supports(.ticketExpiry) else { continue }
             numbers = (try? await TicketExpiry.numbers(of: self.source, listing: list)) ?? []
             emptied = emptied.filter { $0.value + TicketExpiry.emptyActorLifetime > .now }
             for number in numbers where emptied[number] == nil && !Task.isCancelled {

@@ -13,7 +13,7 @@ struct RepositoryRecord: Codable, Equatable, Sendable {
     /// The tickets with a run, a comment or a branch to look after.
     var open: Set<Int> = []
     var hasSeenLabel = false
-    /// The stored form of `TicketAgenda.postponed`. It needs `MeshFeature.ticketExpiry`.
+    /// The stored form of `TicketAgenda.postponed`.
     var postponed: [Int: Int]?
 
     private enum CodingKeys: String, CodingKey { case added, began, cursor, noted, due, open, hasSeenLabel, postponed }

@@ -44,8 +44,8 @@ package struct Sandbox: Sendable {
         var network: SandboxProxy.Plan?
         private let programs = GitPrograms.files
         /// The most bytes and entries that the tree may have.
-        package var disk = WorkspaceLimits.current.bytes
-        package var count = WorkspaceLimits.current.count
+        package var disk = WorkspaceLimits.bytes
+        package var count = WorkspaceLimits.count
         private let scratchBytes = ScratchSpace.bytesMax
         private let output = Sandbox.outputBytesMax
 

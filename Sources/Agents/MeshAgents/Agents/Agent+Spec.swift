@@ -38,11 +38,9 @@ extension Agent {
                         return try await Pattern(spec: spec, model: model, toolbox: listed).run(run)
                     }
                 } catch let calls as ClientCalls {
-                    try await workspace?.keepLooseFiles()
                     return calls.output
                 }
                 try await spec.chain?.run(after: output, in: run)
-                try await workspace?.keepLooseFiles()
                 return output
             }
         }

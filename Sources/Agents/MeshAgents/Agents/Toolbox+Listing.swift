@@ -87,7 +87,7 @@ extension Toolbox {
             else { continue }
             let (shown, originals) = ShownSchema.renaming(tool.shownParameters ?? [:])
             if !originals.isEmpty {
-                // The journal of an older release has calls with the original names.
+                // A stored journal may have calls with the original names.
                 let either: JSONValue = ["type": "object", "anyOf": [shown, tool.parameters.json]]
                 (tool.shownParameters, tool.parameters) = (shown, (try? JSONSchema(either)) ?? entry.parameters)
             }

@@ -46,7 +46,7 @@ struct Channel: Sendable, Decodable {
         self.kind = Kind(rawValue: try fields.requiredChoice("type", among: types)) ?? .webhook
         if let forge = ForgeSettings.Kind(rawValue: self.kind.rawValue) {
             do { self.forge = try ForgeSettings(forge, channel: fields) } catch var error as DocumentError {
-                // Older releases have stored Astromesh files with a channel of any type, and those must still load.
+                // A stored Astromesh file may have a channel of any type, and must load.
                 error.isUnsupported = true
                 throw error
             }
@@ -69,7 +69,7 @@ struct Channel: Sendable, Decodable {
                 self.slack = slack
                 if let config { self.audience = try SlackAudience(config) }
             } catch var error as DocumentError {
-                // Older releases have stored Astromesh files with any Slack channel, and those must still load.
+                // A stored Astromesh file may have any Slack channel, and must load.
                 error.isUnsupported = true
                 throw error
             }

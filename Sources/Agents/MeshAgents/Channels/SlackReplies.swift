@@ -66,9 +66,7 @@ package struct SlackReplies: WebhookSender {
             try await poster.post(message, as: "end \(posted.count)", of: run)
             posted.count += 1
         }
-        guard service.engine.mesh.supports(.slackConversations), let files = SlackFiles(of: run, service) else {
-            return
-        }
+        guard let files = SlackFiles(of: run, service) else { return }
         var progress = posted.files ?? SlackFiles.Progress()
         defer { posted.files = progress }
         try await files.deliver(with: poster, &progress)

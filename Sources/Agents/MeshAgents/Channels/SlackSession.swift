@@ -30,11 +30,11 @@ struct SlackSession {
         self.mark = SystemPath.tool("slack", digest(inbox.agent, message.thread.session))
         self.actors = service.actors
         self.gate = try await gate(of: message.thread.session)
-        guard message.isDirect, service.engine.mesh.supports(.slackConversations) else {
+        guard message.isDirect else {
             if !message.isAddressed, try await !self.isFollowed() { return nil }
             return
         }
-        // Earlier releases gave each thread of a direct conversation a session, which it keeps.
+        // A thread of a direct conversation that has a session of its own keeps it.
         if message.isReply, self.gate.isListed { return }
         if message.isReply, try await self.isFollowed() { return }
         self.isDirect = true

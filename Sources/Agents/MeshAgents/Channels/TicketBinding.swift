@@ -21,7 +21,7 @@ struct TicketBinding: Codable, Equatable, Sendable {
 
     /// What the sandboxes of a run may reach. A child works for the ticket of its root.
     static func repository(ofRun id: String, using actors: ActorClient) async throws -> TicketRepository? {
-        guard actors.mesh.supports(.forgeChannels), let own = try await actors.record(of: id) else { return nil }
+        guard let own = try await actors.record(of: id) else { return nil }
         var root = (id: id, record: own)
         var callees: Set<String> = []
         while let parent = root.record.parent?.run {

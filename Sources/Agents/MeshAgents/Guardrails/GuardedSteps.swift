@@ -38,7 +38,7 @@ private struct StepGuard {
         do {
             for var section in reader.guardrails.compactMap(\.object) {
                 let asWritten = try? Document(.object(section)).decode(Guardrails.self)
-                // An older release has not recorded whether the rules were applied with this version's tolerance.
+                // Stored rules without `apiVersion` may have been applied with Astromesh's tolerance.
                 section["apiVersion"] = "astromesh/v1"
                 let guardrails = try asWritten ?? Document(.object(section)).decode(Guardrails.self)
                 self.rules += guardrails.inputRules + guardrails.outputRules

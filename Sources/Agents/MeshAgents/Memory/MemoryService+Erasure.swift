@@ -84,7 +84,7 @@ extension MemoryService: UserMemory {
         }
         let isOutOfReach = try await log.record().hasExternal == true && semantic?.store == nil
         try await self.actors.forget("user", user.name, inLog: self.episodeLog(of: agent, session: nil).path)
-        // Earlier releases left the episodes of a session that was deleted.
+        // Stored episodes may have outlasted their session.
         for session in self.presumedSessions(of: user) where session.agent == agent && sessions.contains(session.name) {
             try await self.clearEpisodes(of: agent, session: session.name)
         }

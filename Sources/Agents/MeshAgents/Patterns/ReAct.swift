@@ -44,7 +44,7 @@ extension Pattern {
 
     /// No cut removes the instructions, so their old text would outlast the result that tells of the new one.
     ///
-    /// It takes steps, so it may follow only a result with `Guidance`'s mark, which no older release has recorded.
+    /// It takes steps, so it may follow only a result with `Guidance`'s mark, or a stored journal would not replay.
     func renewGuidance(of dialog: inout Transcript, in run: RunContext) async throws {
         guard self.toolbox.followsGuidance, let workspace = self.toolbox.workspace else { return }
         dialog.guidance = try await Guidance.text(

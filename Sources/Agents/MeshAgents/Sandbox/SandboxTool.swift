@@ -103,7 +103,7 @@ public struct SandboxTool: Sendable {
             let layer =
                 self.sandbox.usesOverlay
                 ? try await trees.layer(under: draft.base, excluding: scratch, for: step, in: workspace) : nil
-            (job.count, job.disk) = (draft.limits.count, draft.limits.bytes)
+            (job.count, job.disk) = (WorkspaceLimits.count, WorkspaceLimits.bytes)
             // A program that was stopped, or has failed, leaves a tree that can be brought back, unless that is too large.
             let answer = try await trees.withTree(for: draft, over: layer, scratch: scratch) {
                 tree -> Result<SandboxAnswer, AgentError> in
@@ -117,7 +117,7 @@ public struct SandboxTool: Sendable {
                 defer { SavedOutput.removeFile(from: tree) }
                 let result = try await call.run(input: input, guardian: guardian, journal: network)
                 if let limit = result.limit, [.files, .scratch, .disk].contains(limit) {
-                    throw call.error(for: limit, printed: result.lastWords, of: draft)
+                    throw call.error(for: limit, printed: result.lastWords)
                 }
                 try await self.sandbox.scratch?.leave(tree)
                 if let error = self.failure(of: call, with: result, in: draft) {
@@ -131,7 +131,7 @@ public struct SandboxTool: Sendable {
                 try await self.keep(&tree, of: call, as: step, in: draft, of: workspace, telling: &answer)
                 return .success(answer)
             }.get()
-            let guidance = self.watchesGuidance ? try await Guidance.note(on: draft, since: before, in: workspace) : ""
+            let guidance = self.watchesGuidance ? try await Guidance.note(on: draft, since: before) : ""
             return (answer: answer, guidance: guidance, git: GitIgnore(of: draft.base, reading: draft.reader))
         }
         var answer = changed.value.answer
@@ -150,8 +150,7 @@ public struct SandboxTool: Sendable {
     {
         if let missing = call.missingProgram(in: result) { return missing }
         if let limit = result.limit {
-            return limit == .time && self.program == nil
-                ? nil : call.error(for: limit, printed: result.lastWords, of: draft)
+            return limit == .time && self.program == nil ? nil : call.error(for: limit, printed: result.lastWords)
         }
         guard let program = self.program, result.status != 0 else { return nil }
         let status = "the program '\(program.exec.command[0])' exited with status \(result.status) in its sandbox"
@@ -169,13 +168,13 @@ public struct SandboxTool: Sendable {
     ) async throws {
         let result = answer.result
         if self.sandbox.scratch != nil {
-            let mark = try await workspace.newScratchMark()
+            let mark = workspace.newScratchMark()
             tree.scratch = ScratchSpace.Kept(
                 mark: mark, owner: try await workspace.scratchOwner(), bytes: result.scratchBytes)
             draft.setScratch(mark)
         }
         guard let skipped = try await tree.collect(into: draft) else {
-            throw call.error(for: .files, printed: result.lastWords, of: draft)
+            throw call.error(for: .files, printed: result.lastWords)
         }
         if !skipped.isEmpty { StepActivity.current?.warn("special files or odd names are not kept") }
         if !skipped.isEmpty, self.program == nil {

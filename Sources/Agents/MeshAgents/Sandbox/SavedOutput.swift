@@ -29,7 +29,7 @@ struct SavedOutput {
         of tree: WorkTree, size: Int, named name: String, in draft: SnapshotDraft, of workspace: Workspace
     ) async throws {
         self.name = name
-        self.hasRoom = workspace.hasSnapshots ? try await Self.makeRoom(for: size, in: draft) : false
+        self.hasRoom = try await Self.makeRoom(for: size, in: draft)
         let redactors = workspace.redactors
         // A secret can begin this far before a part that is read.
         let overlapBytes = redactors.map(\.longestBytes).max() ?? 0
@@ -85,7 +85,7 @@ struct SavedOutput {
             if index + 1 >= Self.keptMax.files || bytes > Self.keptMax.bytes { draft.remove(path) }
         }
         // A placeholder may be longer than the secret that it replaces.
-        guard draft.base.count + Self.entriesMax <= draft.limits.count,
+        guard draft.base.count + Self.entriesMax <= WorkspaceLimits.count,
             (try? draft.checkLimits(adding: 2 * size)) != nil
         else { return false }
         // `git add` in the sandbox must not take them either.

@@ -1,3 +1,4 @@
+internal import MeshAPI
 internal import MeshWorkspaces
 
 /// Finds out how a `WorkTree` differs from its manifest. It blocks, follows no link, and reads nothing of a layer.
@@ -53,9 +54,9 @@ struct TreeScan: Sendable {
         var matched = 0
         for (name, status) in try directory.list() {
             let old = known[name]
-            let isMissed =
-                PlantedBug.current == .sameStatus && (old?.size, old?.modified) == (status.size, status.modified)
-            if old != status && !isMissed || status.kind == .directory,
+            var hasChanged = old != status
+            if planted(.sameStatus) { hasChanged = (old?.size, old?.modified) != (status.size, status.modified) }
+            if hasChanged || status.kind == .directory,
                 try !self.examine(name, status, was: old, in: directory, at: parent, showsLayer: showsLayer)
             {
                 continue
@@ -92,10 +93,10 @@ struct TreeScan: Sendable {
             return false
         }
         if old != now.status { self.changed.append((path, now.status, now.target)) }
-        var isMerged = showsLayer && lower?.isDirectory == true && status.kind == .directory
-        if isMerged, PlantedBug.current != .clearDirectory {
-            isMerged = try !directory.directory(WorkPath(path.name)).isOpaque()
-        }
+        let isOverDirectory = showsLayer && lower?.isDirectory == true && status.kind == .directory
+        var isMerged = false
+        if isOverDirectory { isMerged = try !directory.directory(WorkPath(path.name)).isOpaque() }
+        if planted(.clearDirectory) { isMerged = isOverDirectory }
         if lower?.isDirectory == true, !isMerged {
             self.covered.insert(path)
             if showsLayer, old != now.status { self.hiding.append(path) }

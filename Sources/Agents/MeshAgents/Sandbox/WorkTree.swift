@@ -53,7 +53,9 @@ struct WorkTree: Sendable {
         var stale = exchange(&self.unwritten, with: [])
         // These directories had already replaced the layer's, so `state` has their entries.
         var own = Set<WorkPath>()
-        if self.isDirty, PlantedBug.current != .dirtyTree {
+        var mustScan = self.isDirty
+        if planted(.dirtyTree) { mustScan = false }
+        if mustScan {
             let covered = self.covered
             let scan = try await self.scan(countMax: .max)
             stale.formUnion(scan.changed.map(\.path) + scan.removed)
@@ -154,8 +156,8 @@ struct WorkTree: Sendable {
     /// Saves the changes in a draft of its manifest. Returns the names that were left out, or nil if the files exceed a
     /// limit.
     mutating func collect(into draft: SnapshotDraft) async throws -> [String]? {
-        let scan = try await self.scan(countMax: draft.limits.count)
-        guard !scan.isCut, self.fits(scan, into: draft.limits) else { return nil }
+        let scan = try await self.scan(countMax: WorkspaceLimits.count)
+        guard !scan.isCut, self.fits(scan) else { return nil }
         var cursor = LocalDirectory.Cursor(in: try self.state())
         for path in scan.removed {
             draft.replace(path, with: nil)
@@ -197,15 +199,15 @@ struct WorkTree: Sendable {
         self.latestChange = max(self.latestChange, status?.changed ?? 0)
     }
 
-    private func fits(_ scan: TreeScan, into limits: WorkspaceLimits) -> Bool {
+    private func fits(_ scan: TreeScan) -> Bool {
         var count = self.manifest.count - scan.removed.count { self.manifest[$0] != nil }
         var bytes = scan.removed.reduce(self.manifest.size) { $0 - (self.manifest[$1]?.size ?? 0) }
         for (path, status, _) in scan.changed {
             let old = self.manifest[path]
             if old == nil { count += 1 }
-            bytes += (status.kind == .file ? min(status.size, limits.bytes + 1) : 0) - (old?.size ?? 0)
+            bytes += (status.kind == .file ? min(status.size, WorkspaceLimits.bytes + 1) : 0) - (old?.size ?? 0)
         }
-        return limits.admit(count: count, bytes: bytes)
+        return WorkspaceLimits.admit(count: count, bytes: bytes)
     }
 
     private mutating func scan(countMax: Int) async throws -> TreeScan {

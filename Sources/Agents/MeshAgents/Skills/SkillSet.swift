@@ -56,7 +56,7 @@ package struct SkillSet: Sendable {
         var count = 0
         for directory in directories {
             let name = namesakes[directory.name]?.count == 1 ? directory.name : directory.text
-            // Earlier releases ignored categories, and the sets that they stored must still load.
+            // A stored set may have any number of skills in categories, and must load.
             guard count < Self.skillsMax || directory.parent == nil else {
                 self.warnings.append("the skill \(name) is left out: an agent has at most \(Self.skillsMax) skills")
                 continue
@@ -107,13 +107,8 @@ package struct SkillSet: Sendable {
     /// Refuses an agent whose skills are a directory, or a version that the mesh lacks.
     package static func checkIsStored(for definition: ActorDefinition, in mesh: any MeshClient) async throws {
         guard let spec = AgentSpec(definition), let version = spec.skills else { return }
-        let set: SkillSet
-        do { set = try await Self.read(version, of: spec.namespace, in: mesh) } catch let error as AgentError {
+        do { _ = try await Self.read(version, of: spec.namespace, in: mesh) } catch let error as AgentError {
             throw MeshError(.invalidArgument, "\(spec.name): \(error.message)", hint: error.hint)
-        }
-        // An earlier release finds no skill in such a set, and would fail the agent's runs.
-        if !set.files.keys.contains(where: { $0.name == "SKILL.md" && $0.ancestors.count == 1 }) {
-            try await mesh.awaitSupport(of: .skillCategories)
         }
     }
 

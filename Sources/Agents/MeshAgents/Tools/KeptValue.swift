@@ -28,7 +28,6 @@ package struct KeptValue<Value: Codable & Equatable & Sendable>: Sendable {
         self.value = value
     }
 
-    /// It needs `MeshFeature.ticketExpiry`.
     package mutating func remove() async throws {
         guard let revision = self.revision else { return }
         let command = ToolStateActor.Command.discard(revision: revision)

@@ -23,9 +23,9 @@ struct ToolStateActor: CommandActor {
         /// `user` is the key of the end user that the value belongs to. It goes with its `session` too.
         case write(
             JSONValue, milliseconds: UInt64, user: String? = nil, isErasure: Bool? = nil, session: SessionTrace? = nil)
-        /// Answers false, and changes nothing, if the value has another revision. It needs `MeshFeature.forgeChannels`.
+        /// Answers false, and changes nothing, if the value has another revision.
         case replace(revision: String?, with: Revised)
-        /// Like `replace`, but it removes the value. It needs `MeshFeature.ticketExpiry`.
+        /// Like `replace`, but it removes the value.
         case discard(revision: String)
         case remove
         case expire

@@ -20,7 +20,7 @@ enum Guidance {
     }
 
     /// The last line of the result of a command that has changed the instructions, as a fetch may. Otherwise empty.
-    static func note(on draft: SnapshotDraft, since before: Manifest, in workspace: Workspace) async throws -> String {
+    static func note(on draft: SnapshotDraft, since before: Manifest) async throws -> String {
         let after = try await draft.save()
         let git = GitIgnore(of: after, reading: draft.reader)
         // At the top, the file may be a link to another one.
@@ -35,10 +35,8 @@ enum Guidance {
             changed.append(path.text)
         }
         guard !changed.isEmpty else { return "" }
-        // An older member would not take the steps that follow the mark.
-        let start = workspace.supports(.changedGuidance) ? Self.changeMark : "\n[these instructions have changed: "
         let names = changed.prefix(Self.namesMax).joined(separator: ", ")
-        return start + "\(names). Read and follow them as they are now; no earlier version applies]"
+        return Self.changeMark + "\(names). Read and follow them as they are now; no earlier version applies]"
     }
 
     static func hasChanged(in results: [String]) -> Bool {

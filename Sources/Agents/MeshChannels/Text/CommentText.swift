@@ -57,14 +57,11 @@ struct CommentText {
         return self.signed("**Waiting** for \(cause).")
     }
 
-    func asking(_ questions: [Question], of entry: TicketRecord.Run, showsPrompts: Bool) -> String {
-        let isApproval = questions.allSatisfy { $0.schema["type"] == "boolean" }
-        var parts = ["**Waiting** for \(isApproval ? "an approval" : "an answer")."]
-        for question in questions.prefix(Self.questionsMax) {
-            parts.append(self.text(of: question, showsPrompt: showsPrompts))
-            parts.append(self.invitation(to: question, of: entry))
-        }
-        if questions.count > Self.questionsMax { parts.append("Further questions follow when these are answered.") }
+    func asking(_ question: Question, of entry: TicketRecord.Run, showsPrompt: Bool) -> String {
+        let parts = [
+            "**Waiting** for \(question.schema["type"] == "boolean" ? "an approval" : "an answer").",
+            self.text(of: question, showsPrompt: showsPrompt), self.invitation(to: question, of: entry),
+        ]
         return self.addressed((parts + [entry.refusal].compactMap(\.self)).joined(separator: "\n\n"))
     }
 

@@ -36,11 +36,13 @@ extension Ticket {
     func show(_ text: String, in comment: WritableKeyPath<TicketRecord, PostedComment>, mayPost: Bool = true)
         async throws -> Bool
     {
-        if ChannelFlaw.current == .assumedPost, self.record[keyPath: comment].triedAt != nil { return true }
+        if planted(.assumedPost), self.record[keyPath: comment].triedAt != nil { return true }
         guard self.record[keyPath: comment].shown != digest(text) else { return true }
         let body: JSONValue = ["body": .string(self.record[keyPath: comment].firstLine + "\n" + text)]
         do {
-            if let triedAt = self.record[keyPath: comment].triedAt, ChannelFlaw.current != .unsoughtMark {
+            var triedAt = self.record[keyPath: comment].triedAt
+            if planted(.unsoughtMark) { triedAt = nil }
+            if let triedAt {
                 let id = try await self.find(self.record[keyPath: comment])
                 guard id != nil || !Self.mayStillAppear(sentAt: triedAt) else { return false }
                 self.record[keyPath: comment].id = id

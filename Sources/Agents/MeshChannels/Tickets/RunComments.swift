@@ -24,8 +24,6 @@ struct RunComments {
 
     private var entry: TicketRecord.Run { self.ticket.record.runs[self.index] }
     private var progress: Place { \.runs[self.index].comment }
-    /// An older member would forget the further comments, so until the upgrade ends, the first shows everything.
-    private var mayAnnounce: Bool { self.ticket.service.engine.mesh.supports(.ticketAnnouncements) }
 
     func showProgress(of record: RunRecord) async throws {
         _ = try await self.ticket.show(self.text.progress(of: record), in: self.progress)
@@ -35,15 +33,10 @@ struct RunComments {
 
     func showQuestions(of run: RunHistory) async throws {
         let isPrivate = try await self.isPrivate()
-        guard self.mayAnnounce else {
-            let text = self.text.asking(run.questions, of: self.entry, showsPrompts: isPrivate)
-            _ = try await self.ticket.show(text, in: self.progress)
-            return
-        }
         // The first comment stands above the questions. Once it exists, they do not wait for its edit.
         if self.entry.comment.shown == nil { _ = try await self.ticket.show(self.text.waiting, in: self.progress) }
         for question in run.questions.prefix(CommentText.questionsMax) {
-            let text = self.text.asking([question], of: self.entry, showsPrompts: isPrivate)
+            let text = self.text.asking(question, of: self.entry, showsPrompt: isPrivate)
             _ = try await self.ticket.show(text, in: self.announcement(of: self.code(of: question)))
         }
         _ = try await self.ticket.show(self.text.waiting, in: self.progress)
@@ -52,10 +45,9 @@ struct RunComments {
 
     /// Returns false if an earlier post may still appear. `run` is nil if it was deleted.
     func showEnd(_ text: String, of run: RunHistory?) async throws -> Bool {
+        if planted(.editedEnd) { return try await self.ticket.show(text, in: self.progress) }
         // The run that has taken a message announces the outcome.
-        guard self.mayAnnounce, run?.record.joined == nil, ChannelFlaw.current != .editedEnd else {
-            return try await self.ticket.show(text, in: self.progress)
-        }
+        guard run?.record.joined == nil else { return try await self.ticket.show(text, in: self.progress) }
         guard try await self.ticket.show(text, in: self.announcement(of: "end " + self.id)) else { return false }
         if let run { try await self.closeQuestions(of: run) }
         return try await self.ticket.show(self.text.ended, in: self.progress, mayPost: false)

@@ -31,8 +31,6 @@ final class Ticket {
     var branch: String { TicketSource.branch(of: self.number) }
     var session: String { self.source.session(of: self.number) }
     var isStored: Bool { self.stored.value != nil }
-    /// An older member would drop the times that an expiry relies on.
-    var mayExpire: Bool { self.service.engine.mesh.supports(.ticketExpiry) }
 
     func sessionPath() throws -> ActorPath { try self.service.path(ofSession: self.session, agent: self.source.agent) }
 
@@ -41,9 +39,7 @@ final class Ticket {
     func remove() async throws { try await self.stored.remove() }
 
     /// `time` is in the forge's seconds.
-    func noteActivity(at time: Int) {
-        if self.mayExpire { self.record.latest = max(self.record.latest ?? time, time) }
-    }
+    func noteActivity(at time: Int) { self.record.latest = max(self.record.latest ?? time, time) }
 
     /// No `Idempotency-Key` has a line feed, so only the channel can start such a run.
     func idempotencyKey(of run: TicketRecord.Run) -> String {

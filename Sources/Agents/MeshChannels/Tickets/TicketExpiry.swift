@@ -50,7 +50,7 @@ struct TicketExpiry {
         guard record.latest ?? .min < cursor,
             try await !ticket.service.hasSession(ticket.session, of: ticket.source.agent)
         else { return .kept }
-        // A record of 0.6.0 lacks the time of its last event.
+        // A stored record may lack the time of its last event.
         guard record.latest != nil || isOnlyText else { return .mustBeRead }
         try await ticket.source.unbindSession(of: ticket.number, using: ticket.service.actors)
         if let seen = record.texts.seen {

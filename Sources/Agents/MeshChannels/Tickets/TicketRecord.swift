@@ -42,7 +42,7 @@ struct TicketRecord: Codable, Equatable, Sendable {
         var proposal: String?
         /// The run whose end the comment shows. A retry may follow it.
         var ended: String?
-        /// The stored form of `announcements`. It needs `MeshFeature.ticketAnnouncements`.
+        /// The stored form of `announcements`.
         var announced: [Announcement]?
 
         private enum CodingKeys: String, CodingKey {
@@ -104,7 +104,7 @@ struct TicketRecord: Codable, Equatable, Sendable {
     var notices: [Notice] = []
     /// When the record began, in the forge's seconds. An earlier record may have handled the events before that.
     var since: Int?
-    /// The time of the ticket's last change or event. Both need `MeshFeature.ticketExpiry`.
+    /// The time of the ticket's last change or event.
     var latest: Int?
     /// It replaces `since` for the pull requests that could not be read when the record began.
     var pullsSince: [Int: Int]?

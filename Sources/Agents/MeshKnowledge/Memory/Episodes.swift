@@ -112,9 +112,7 @@ extension MemoryService {
         } while query.before != nil
         let copies = users.map { self.log(of: EndUser($0, owner: self.owner), at: agent) }
         if let session {
-            // Members of earlier releases cannot read a log with erased entries.
-            let isUpgraded = self.actors.mesh.supports(.erasures)
-            for log in try copies + [self.episodeLog(of: agent, session: nil)] where isUpgraded {
+            for log in try copies + [self.episodeLog(of: agent, session: nil)] {
                 try await self.actors.forget("session", session, inLog: log.path)
             }
         } else {

@@ -32,7 +32,7 @@ package struct MemoryLogActor: CommandActor {
         package var log = SegmentedLog()
         var user: String?
         package var hasExternal: Bool?
-        /// When the last segments were begun. Earlier releases did not note it.
+        /// When the last segments were begun. A stored log may lack these times.
         var begun: [UInt64]?
 
         private enum CodingKeys: String, CodingKey { case generation, log, user, hasExternal, begun }

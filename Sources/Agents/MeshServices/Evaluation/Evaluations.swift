@@ -30,7 +30,6 @@ package struct Evaluations: CallerService {
     ///
     /// - Parameter given: names the agent or its draft, the labels, the idempotency key and the case's files.
     package func evaluation(of json: JSONValue, as given: RunStart, _ options: EvaluationOptions) throws -> RunStart {
-        try self.engine.mesh.require(.evaluations)
         var start = given
         let test: EvaluationCase
         do { test = try EvaluationCase(json) } catch {

@@ -2,8 +2,8 @@ internal import MeshAPI
 internal import MeshEngine
 internal import MeshRuns
 
-// Steps of 0.2.0 have no `purpose`, so it is read from their names and from the model's reply. The reply also has the
-// arguments that a newer step has left out.
+// If a framework's step has no `purpose`, that is read from its name and from the model's reply. The reply also has the
+// arguments that a step has left out.
 extension RunHistory {
     /// The `name` and the `arguments` with which a framework's model has asked for the tool of this step.
     func frameworkRequest(for start: StepStart) -> JSONValue? {

@@ -70,8 +70,7 @@ package struct Questions: CallerService {
     }
 
     /// Nothing can erase the audit log, so it gets no text that may have an end user's words.
-    func auditEntry(for answer: Answer, to question: Question, of record: RunRecord) -> AuditEntry? {
-        guard self.engine.mesh.supports(.audit) else { return nil }
+    func auditEntry(for answer: Answer, to question: Question, of record: RunRecord) -> AuditEntry {
         func text(_ text: String?) -> JSONValue? {
             text.map { .string(String(String.UnicodeScalarView($0.unicodeScalars.prefix(512)))) }
         }

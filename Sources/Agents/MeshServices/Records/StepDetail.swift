@@ -16,7 +16,7 @@ package struct StepDetail: Sendable {
     }
 
     package var step: StepView
-    /// The value of `after` for a page that begins with it. Nil from an older node.
+    /// The value of `after` for a page that begins with it.
     package var cursor: String?
     package var input = JSONValue.null
     package var output = JSONValue.null

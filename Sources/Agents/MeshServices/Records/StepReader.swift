@@ -14,7 +14,7 @@ package struct StepReader: Sendable {
     package private(set) var guardrails: [JSONValue] = []
     package let audience: StepAudience
     private let service: AgentService
-    /// For steps that do not say so themselves, because an older node has stored them.
+    /// Whether the agent records no steps. It applies to stored steps that do not say so themselves.
     private var isRecordingOff = false
     /// By the key of their first try, with those that a crash has interrupted.
     private var executions: [String: [RunHistory.Step]] = [:]
@@ -85,11 +85,11 @@ package struct StepReader: Sendable {
             let current = try? service.catalog.find(record.agent, in: service.actors.mesh)
             self.isRecordingOff = current?.agent.contract.recordsSteps == false
         }
-        // An older node has kept neither records nor rules, so the current rules apply.
-        let isOld = self.history.steps.values.contains {
+        // If the journal has neither records nor rules, the current rules apply.
+        let lacksRecords = self.history.steps.values.contains {
             $0.start.kind == .model && $0.end?.isAbridged == false && $0.end?.record == nil
         }
-        guard rules.isEmpty, isOld,
+        guard rules.isEmpty, lacksRecords,
             let stored = service.actors.mesh.definition(named: AgentCatalog.key(of: record.agent))
                 .flatMap(StoredAgent.init),
             let current = (try? JSON.decode(JSONValue.self, from: stored.spec.utf8))?["spec"]?["guardrails"]

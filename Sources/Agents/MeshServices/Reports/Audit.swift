@@ -54,7 +54,6 @@ package struct Audit: CallerService {
                 .invalidArgument, "there is no action '\(action.prefix(64))'",
                 hint: "use one of these, or the part before its dot: \(actions.joined(separator: ", "))")
         }
-        try self.engine.mesh.require(.audit)
         let log: SegmentedLog = try await self.actors.call(AuditActor.path, AuditActor.Command.read(from: nil)).answer
         guard let start = cursor == nil ? log.count : cursor.flatMap({ Int($0) }), 0...log.count ~= start else {
             throw MeshError(.invalidArgument, "'after' is not a cursor", hint: "pass the 'next' of the previous page")

@@ -15,11 +15,10 @@ package struct DiskReport: Codable, Sendable {
 
     /// The largest first.
     package var rows: [Row]
-    /// The runs and sessions that are in no row: those of 0.3.0, and small ones that are still open.
+    /// The runs and sessions that are in no row: those whose record has no size, and small ones that are still open.
     package var unmeasured: Int
 
     package init(of engine: Engine) async throws {
-        try engine.mesh.require(.diskReports)
         var round = try await engine.gather(DiskScan(after: nil))
         while !round.cursors.isEmpty {
             let scan = DiskScan(after: round)

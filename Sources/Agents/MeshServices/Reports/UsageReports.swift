@@ -37,7 +37,6 @@ package struct UsageReports: CallerService {
                 .invalidArgument, "'since' must be before 'until', by at most \(Self.usageDaysMax) days",
                 hint: "a date means the start of that day; usage is kept for \(UsageActor.retentionDays) days")
         }
-        if query.interval != nil { try await self.service.namespaces.mesh.awaitSupport(of: .usageIntervals) }
         let first = UsageHour(milliseconds: query.since).number
         let end = UsageHour(milliseconds: query.until - 1).number + 1
         var wanted = (first / UsageHour.perDay...(end - 1) / UsageHour.perDay).map {

@@ -10,8 +10,6 @@ package struct ScheduleService: Sendable {
 
     private static let startTimeout = Duration.seconds(5)
     private static let prefix = "/meshnode/schedule/"
-    /// How long a node of a new mesh may take to learn the mesh's version.
-    private static let versionTimeout = Duration.seconds(2)
     private static let readsAtOnce = 16
 
     package let engine: Engine
@@ -28,8 +26,8 @@ package struct ScheduleService: Sendable {
     {
         let name = try Self.segment(name)
         var plan = JSONValue.object(plan.filter { $0.value != .null })
-        if ["agent", "timezone", "catch_up_ms"].contains(where: { plan[$0] != nil }) { try await self.checkUpgraded() }
-        plan = ScheduledRun.plan(plan, appliedBy: caller, in: self.engine)
+        if plan["agent"] != nil { try await self.engine.checkAvailable() }
+        plan = ScheduledRun.plan(plan, appliedBy: caller)
         if let run = try ScheduledRun(plan: plan) {
             try self.engine.service(for: .admin).scheduledRuns.check(run, of: name)
         }
@@ -51,7 +49,6 @@ package struct ScheduleService: Sendable {
     package func perform(_ action: Action, on name: String, as caller: Caller, idempotencyKey: String?) async throws
         -> JSONValue
     {
-        try await self.engine.mesh.awaitSupport(of: .triggers)
         let plan = try await self.view(of: name)["schedule"] ?? .null
         if action == .run, let run = try ScheduledRun(plan: plan) {
             try await self.engine.service(for: caller).budgets.checkBudget(of: nil)
@@ -123,12 +120,6 @@ package struct ScheduleService: Sendable {
         return views.sorted { $0["name"]?.text ?? "" < $1["name"]?.text ?? "" }
     }
 
-    /// Throws unless every member knows schedules with agents, time zones, catch-up windows and definitions.
-    package func checkUpgraded() async throws {
-        try await self.engine.checkAvailable()
-        try await self.engine.mesh.awaitSupport(of: .runSchedules, within: Self.versionTimeout)
-    }
-
     private func read(_ name: String) async throws -> JSONValue? {
         let reply = try await self.engine.actors.send(Array(#"{"read":true}"#.utf8), to: ActorPath(Self.prefix + name))
         let view = try Self.view(reply, named: name)
@@ -137,20 +128,14 @@ package struct ScheduleService: Sendable {
 
     private func change(_ name: String, _ command: JSONValue, key: String? = nil) async throws -> JSONValue {
         let path = try ActorPath(Self.prefix + name)
-        let key = key ?? randomID()
-        var backoff = PollBackoff(for: Self.versionTimeout)
-        var refusals = 0
-        while true {
-            let message = OutgoingMessage(path: path, body: JSON.encode(command), idempotencyKey: "\(key)-\(refusals)")
-            do { return try Self.view(await self.engine.mesh.call(message).body, named: name) } catch var error
-                as MeshError
-                where error.accepted == .yes && error.code != .deadlineExceeded
-            {
-                // The actor has refused it and changed nothing. Its node may learn the mesh's version after this one.
-                error.accepted = .no
-                guard error.code == .unavailable, try await backoff.wait() else { throw error }
-                refusals += 1
-            }
+        // The suffix is a part of the keys that the actor has stored.
+        let message = OutgoingMessage(path: path, body: JSON.encode(command), idempotencyKey: "\(key ?? randomID())-0")
+        do { return try Self.view(await self.engine.mesh.call(message).body, named: name) } catch var error as MeshError
+            where error.accepted == .yes && error.code != .deadlineExceeded
+        {
+            // The actor has refused it and changed nothing.
+            error.accepted = .no
+            throw error
         }
     }
 

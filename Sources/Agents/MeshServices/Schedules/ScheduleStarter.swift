@@ -54,7 +54,6 @@ struct ScheduleStarter: SharedHandler {
         guard let run = try ScheduledRun(plan: JSON.decode(JSONValue.self, from: request.plan.utf8)) else {
             return .refused("the schedule names no agent")
         }
-        try self.service.engine.mesh.require(.runSchedules)
         let created = request.created
         let due = request.due
         if let id = try await self.service.scheduledRuns.existing(run, of: name, created: created, due: due) {

@@ -47,10 +47,10 @@ package struct ScheduledRun: Decodable, Sendable {
         }
     }
 
-    /// The plan with the caller that its runs count against. An older member would refuse that field.
-    package static func plan(_ plan: JSONValue, appliedBy caller: Caller?, in engine: Engine) -> JSONValue {
+    /// The plan with the caller that its runs count against.
+    package static func plan(_ plan: JSONValue, appliedBy caller: Caller?) -> JSONValue {
         guard var members = plan.object, members["agent"] != nil else { return plan }
-        let payer = engine.mesh.supports(.payers) ? caller.flatMap { Payer($0) } : nil
+        let payer = caller.flatMap { Payer($0) }
         members[ScheduleStart.payerField] = payer.map { JSONValue(encoding: $0) }
         return .object(members)
     }

@@ -7,9 +7,9 @@ extension RunSearch {
     {
         let query = RunChanges(filter: try await self.narrowed(filter), since: since, before: before, count: limit)
         var list = try await self.engine.gather(query)
-        var cursor = try await self.oldIndexCursor()
+        var cursor = try await self.slotIndexCursor()
         while let slot = cursor.flatMap({ Int($0) }) {
-            let page = try await self.oldRuns(query.filter, before: slot, limit: RunIndex.candidatesMax)
+            let page = try await self.slotRuns(query.filter, before: slot, limit: RunIndex.candidatesMax)
             for view in page.runs {
                 guard let run = try await self.service.find(view.id, detail: .none) else { continue }
                 query.add(RunChange(at: run.changed, run: run.id), isSequel: run.record.isSequel, to: &list)

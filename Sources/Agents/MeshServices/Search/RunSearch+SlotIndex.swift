@@ -1,15 +1,15 @@
 internal import MeshEngine
 internal import MeshStore
 
-// Lists the runs of `IndexActor`. They are older than all others, and their cursor is a slot.
+// Lists the runs of `IndexActor`. They come after all others, and their cursor is a slot.
 extension RunSearch {
     /// The cursor before all slots; nil if no page has runs.
-    func oldIndexCursor() async throws -> String? {
+    func slotIndexCursor() async throws -> String? {
         let pages = try await self.actors.call(IndexActor.path, IndexActor.Command.read(through: nil), as: [Int].self)
         return pages.answer.first.map { String(($0 + 1) * IndexActor.slotsPerPage) }
     }
 
-    func oldIDs(withPrefix prefix: String) async throws -> [String] {
+    func slotIDs(withPrefix prefix: String) async throws -> [String] {
         var ids: [String] = []
         let root = IndexActor.Command.read(through: nil)
         for page in try await self.actors.call(IndexActor.path, root, as: [Int].self).answer {
@@ -21,7 +21,7 @@ extension RunSearch {
         return ids
     }
 
-    func oldRuns(_ filter: RunFilter, before: Int?, limit: Int) async throws -> RunList {
+    func slotRuns(_ filter: RunFilter, before: Int?, limit: Int) async throws -> RunList {
         let root = IndexActor.Command.read(through: before.map { ($0 - 1) / IndexActor.slotsPerPage })
         let pages = try await self.actors.call(IndexActor.path, root, as: [Int].self).answer
         var runs = [RunView]()

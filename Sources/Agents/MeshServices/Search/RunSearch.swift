@@ -43,7 +43,7 @@ package struct RunSearch: CallerService {
     {
         let filter = try await self.narrowed(filter)
         if let slot = cursor.flatMap({ Int($0) }), slot >= 0 {
-            return try await self.oldRuns(filter, before: slot, limit: limit)
+            return try await self.slotRuns(filter, before: slot, limit: limit)
         }
         guard cursor.map(RunList.isCursor) ?? true else {
             throw MeshError(.invalidArgument, "'after' is not a cursor", hint: "pass the 'next' of the previous page")
@@ -65,10 +65,10 @@ package struct RunSearch: CallerService {
                 runs += try await self.views(of: batch.map(\.run), matching: filter, isBrief: isBrief)
                 guard runs.count >= limit || budget <= 0 else { continue }
                 let isLast = matches.isEmpty && page.horizon == nil
-                return RunList(runs: runs, next: isLast ? try await self.oldIndexCursor() : batch.last?.position)
+                return RunList(runs: runs, next: isLast ? try await self.slotIndexCursor() : batch.last?.position)
             }
             guard page.horizon != nil else {
-                let old = try await self.oldRuns(filter, before: nil, limit: limit - runs.count)
+                let old = try await self.slotRuns(filter, before: nil, limit: limit - runs.count)
                 return RunList(runs: runs + old.runs, next: old.next)
             }
             position = page.horizon
@@ -88,7 +88,7 @@ package struct RunSearch: CallerService {
             position = page.horizon
         } while position != nil
         var ids = (matches.filter { $0.isPending == true } + matches.filter { $0.isPending != true }).map(\.run)
-        // The index knows neither the words nor what the caller may see, nor the parents of older runs.
+        // The index knows neither the words nor what the caller may see, and an entry may lack its run's parent.
         if filter.words != nil || filter.parent != nil || self.caller.agents != nil || !self.caller.isMeshAdmin {
             let candidates = exchange(&ids, with: [])
             for first in stride(from: 0, to: candidates.count, by: Self.viewsAtOnce) {
@@ -96,9 +96,9 @@ package struct RunSearch: CallerService {
                 ids += try await self.views(of: batch, matching: filter, isBrief: true).map(\.id)
             }
         }
-        var cursor = try await self.oldIndexCursor()
+        var cursor = try await self.slotIndexCursor()
         while let before = cursor.flatMap({ Int($0) }) {
-            let page = try await self.oldRuns(filter, before: before, limit: RunIndex.candidatesMax)
+            let page = try await self.slotRuns(filter, before: before, limit: RunIndex.candidatesMax)
             ids += page.runs.map(\.id)
             cursor = page.next
         }
@@ -108,7 +108,7 @@ package struct RunSearch: CallerService {
     /// In order, without the runs that were deleted meanwhile or do not match.
     func views(of ids: [String], matching filter: RunFilter, isBrief: Bool = false) async throws -> [RunView] {
         var known: [String: RunHistory] = [:]
-        if isBrief, filter.words == nil, self.engine.mesh.supports(.summaries) {
+        if isBrief, filter.words == nil {
             for row in try await self.engine.gather(RunRows(of: ids, in: self.engine.mesh.placement)) {
                 known[row.id] = self.service.reader.history(of: row)
             }
@@ -141,7 +141,7 @@ package struct RunSearch: CallerService {
     package func runID(for text: String) async throws -> String {
         guard 8..<32 ~= text.utf8.count, text.allSatisfy({ $0.isASCII && $0.isHexDigit }) else { return text }
         var ids: [String] = []
-        for id in try await self.engine.gather(RunIDs(start: text)) + self.oldIDs(withPrefix: text) {
+        for id in try await self.engine.gather(RunIDs(start: text)) + self.slotIDs(withPrefix: text) {
             if try await self.service.record(of: id) != nil { ids.append(id) }
         }
         guard ids.count < 2 else {

@@ -35,9 +35,8 @@ package struct Bases: CallerService {
     private let stored: AgentBases
     private let mark: Marker
 
-    package init(of agent: String, for service: AgentService, mark: @escaping Marker) async throws {
+    package init(of agent: String, for service: AgentService, mark: @escaping Marker) throws {
         try service.permissions.checkMayUse(agent)
-        try await service.engine.mesh.awaitSupport(of: .bases)
         self.service = service
         self.agent = agent
         self.stored = try AgentBases(of: agent, using: service.actors)

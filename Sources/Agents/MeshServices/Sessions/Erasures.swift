@@ -13,8 +13,8 @@ package struct Erasure: Codable, Sendable {
     /// Owners whose runs name a user of the same name. Nothing of theirs was erased.
     package var otherOwners: [String] = []
     package var warnings: [String] = []
-    /// Whether the user had any data. Nil only in the answer of an older node.
-    package var found: Bool?
+    /// Whether the user had any data.
+    package var found = false
 
     private enum CodingKeys: String, CodingKey {
         case user, runs, sessions, memories, warnings, found
@@ -47,7 +47,6 @@ package struct Erasures: CallerService {
     /// Erases as much as it can, and then throws the first failure.
     package func erase(user name: String, from memory: some UserMemory) async throws -> Erasure {
         try self.caller.checkMayChange()
-        try self.engine.mesh.require(.erasures)
         let user = EndUser(name, owner: self.caller.id)
         var erasure = Erasure(user: name)
         var failure = (any Error)?.none
@@ -83,7 +82,7 @@ package struct Erasures: CallerService {
         } then: {
         }
         erasure.found = erasure.runs + erasure.sessions > 0 || !traces.isEmpty
-        if failure == nil, erasure.found == false { try self.checkOwnerExists() }
+        if failure == nil, !erasure.found { try self.checkOwnerExists() }
         do { try await self.service.auditLog.audit(erasure, isComplete: failure == nil) } catch {
             failure = failure ?? error
         }

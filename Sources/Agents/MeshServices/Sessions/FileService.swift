@@ -77,7 +77,6 @@ package struct FileService: Sendable {
         self.store = storage.store
         self.scope = scope
         guard scope.step == nil || scope.run != nil else { throw MeshError(.invalidArgument, "'step' needs 'run'") }
-        if scope.isShared == true { try service.engine.mesh.require(.sharedFiles) }
         let (own, shared, run) = try await service.sessions.owners(of: scope)
         self.own = own
         self.shared = shared
@@ -207,7 +206,6 @@ package struct FileService: Sendable {
                 .invalidArgument, "only the runs of '\(self.scope.agent)' change its own files",
                 hint: "add shared=true for the shared files")
         }
-        try self.service.engine.mesh.require(.sharedFiles)
         let names = path.dropLast(path.hasSuffix("/") ? 1 : 0).split(separator: "/", omittingEmptySubsequences: false)
         guard path.utf8.count <= FileTable.pathBytesMax, path.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7F }),
             !names.contains(where: { $0.isEmpty || $0 == "." || $0 == ".." })

@@ -76,7 +76,7 @@ private struct SessionDeletion<Memory: SessionMemory> {
         _ = try await self.owners.clearSession(at: child.path)
     }
 
-    /// If a session does not know its callers, as in 0.4.0, each of its exchanges must be of a descendant. They must
+    /// If a session does not know its callers, each of its exchanges must be of a descendant. They must
     /// also account for all of its files, since a run can change those without adding an exchange.
     private func isOwn(_ child: SessionPath, _ gate: GateActor.Record, below: Set<String>) async throws -> Bool {
         if let callers = gate.callers { return callers.contains(self.trace) }

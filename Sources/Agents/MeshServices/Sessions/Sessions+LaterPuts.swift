@@ -18,7 +18,7 @@ extension Sessions {
         at path: ActorPath, restoring restored: SnapshotHold?, removing exchanges: [Exchange], from position: Int,
         of gate: GateActor.Record
     ) async throws -> SnapshotHold? {
-        guard let restored, self.engine.mesh.supports(.rewoundPuts) else { return nil }
+        guard let restored else { return nil }
         let table = try await FileTable.read(at: path, using: self.actors)
         guard let stored = table.origin else { return nil }
         let origin = try await Manifest(loading: stored, using: self.actors)

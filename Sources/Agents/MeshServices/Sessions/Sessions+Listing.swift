@@ -17,7 +17,6 @@ extension Sessions {
             throw MeshError(.invalidArgument, "'after' is not a cursor", hint: "pass the 'next' of the previous page")
         }
         _ = try self.service.viewing(filter.owner)
-        try await self.service.namespaces.mesh.awaitSupport(of: .sessionLists)
         var query = SessionIndex(filter: filter, after: cursor)
         var list = SessionList()
         if !self.caller.seesOthers { query.filter.owner = self.caller.id }

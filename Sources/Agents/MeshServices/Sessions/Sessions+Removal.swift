@@ -54,7 +54,6 @@ extension Sessions {
         memory: some SessionMemory
     ) async throws -> Rewind {
         try self.caller.checkMayChange()
-        try self.engine.mesh.require(.conversations)
         let (path, conversation) = try await self.conversation(name, of: agent)
         if let run = conversation.gate.running.first { throw MeshError.sessionHasOpenRun(run) }
         let place = Place(id: id) ?? Place(exchange: conversation.count, message: 0)
@@ -154,7 +153,7 @@ extension Sessions {
         return ExchangeMessage(ChatMessage(.user, text), mark: .note)
     }
 
-    /// The runs of these exchanges. Those that have added none, and those of 0.3.0, are found by what they have seen.
+    /// The runs of these exchanges. One that no exchange names is found by what it has seen.
     private func runs(of exchanges: [Exchange], in session: String, at agent: String, since position: Int) async throws
         -> Set<String>
     {

@@ -23,7 +23,7 @@ package struct SessionView: Codable, Sendable {
 /// A message of a session, as the API shows it: the fields of a chat message, and its own beside them.
 package struct SessionMessage: Codable, Sendable {
     package var chat: ChatMessage
-    /// Nil only in the answer of an older node.
+    /// Its place in the session, which a rewind can name.
     package var id: String?
     package var run: String?
     /// RFC 3339.
@@ -88,7 +88,6 @@ package struct Sessions: CallerService {
     /// Nil restores the default title. Returns the title that the session then has.
     package func rename(_ name: String, of agent: String, to title: String?) async throws -> String? {
         try self.caller.checkMayChange()
-        try self.engine.mesh.require(.conversations)
         if let title, title.allSatisfy(\.isWhitespace) || title.unicodeScalars.count > Self.titleLengthMax {
             throw MeshError(
                 .invalidArgument, "'title' has 1 to \(Self.titleLengthMax) characters",
@@ -99,7 +98,7 @@ package struct Sessions: CallerService {
         return try await self.title(title, of: conversation)
     }
 
-    /// A session that 0.3.0 has begun has no default title in its record.
+    /// The stored default title is optional. Without one, the first message is the title.
     private func title(_ given: String?, of conversation: Conversation) async throws -> String? {
         if let title = given ?? conversation.gate.opening { return title }
         guard let first = try await conversation.entries(in: 0..<conversation.count, bytesMax: 16).entries.first else {
@@ -131,9 +130,7 @@ package struct Sessions: CallerService {
     func clearSession(at path: ActorPath) async throws -> Bool {
         let gate = try await self.settledSession(at: path)
         // The session would remove its episodes too, but only after this call has returned.
-        if gate.hasEpisodes == true, gate.running.isEmpty, self.engine.mesh.supports(.erasures),
-            let session = SessionPath(path)
-        {
+        if gate.hasEpisodes == true, gate.running.isEmpty, let session = SessionPath(path) {
             for log in session.sharedEpisodes(of: gate.user) + [SystemPath.episodes(ofSession: path)] {
                 try await self.actors.forget("session", session.name, inLog: log)
             }

@@ -23,7 +23,7 @@ package struct Workspaces: CallerService {
         let path = try self.service.path(ofSession: name, agent: agent)
         let gate = try await self.service.sessions.settledSession(at: path)
         if forDiff, self.service.permissions.conceals(toolsOf: agent) { throw Self.concealed }
-        // Files of 0.3.0, and those of workers alone, are in no snapshot. They get one that expires.
+        // Loose files, such as those of workers alone, are in no snapshot. They get one that expires.
         let (draft, table) = try await SnapshotDraft.ofSession(at: path, using: self.actors)
         if table.snapshot != draft.base.snapshot { draft.discard() }
         guard !table.isEmpty || gate.conversation.count > 0 || !gate.running.isEmpty else {
@@ -66,15 +66,11 @@ package struct Workspaces: CallerService {
         async throws -> Put
     {
         try self.caller.checkMayChange()
-        try await self.engine.mesh.awaitSupport(of: .workspaces)
         try self.service.permissions.checkMayPutFiles(for: agent)
         let path = try self.service.path(ofSession: name, agent: agent)
         let gate = try await self.service.sessions.settledSession(at: path)
         if let run = gate.running.first { throw MeshError.sessionHasOpenRun(run) }
-        if let baseName {
-            try self.engine.mesh.require(.bases)
-            try AgentBases.check(name: baseName)
-        }
+        if let baseName { try AgentBases.check(name: baseName) }
         let bases = try AgentBases(of: agent, using: self.actors)
         let base = try await bases.base(named: baseName, forSessionAt: path)
         guard let upload else { return Put() }

@@ -43,15 +43,15 @@ extension RunWebhook {
         private enum CodingKeys: String, CodingKey { case url, headers }
     }
 
-    /// As a run stores it. During an upgrade that is clear text, since a member of protocol 7 could not deliver it.
+    /// The form in which a run stores it.
     func encrypted(in mesh: any PartitionedMesh) async throws -> RunWebhook {
-        guard mesh.supports(.encryptedWebhooks) else { return self }
         let target = Target(url: self.url, headers: .object(self.headers.mapValues(JSONValue.string)))
         var stored = RunWebhook(id: self.id, url: "", headers: [:], format: self.format)
         stored.encrypted = try await Encryption.seal(target, in: mesh)
         return stored
     }
 
+    /// A stored webhook without `encrypted` has its URL and its headers in clear text.
     func opened(in mesh: any PartitionedMesh) async throws -> RunWebhook {
         guard let encrypted = self.encrypted else { return self }
         let bytes = try await Encryption.open(stored: encrypted, in: mesh)

@@ -85,7 +85,7 @@ package struct WebhookDelivery: Sendable {
             let wanted = try await self.service.push.webhooks(of: message.run) { $0 == message.webhook }
             guard let webhook = wanted.first else { return .skipped }
             let isStandard = webhook.format == RunWebhook.runFormat
-            if isStandard, self.service.engine.mesh.supports(.patientWebhooks) { triesMax = Self.patientTriesMax }
+            if isStandard { triesMax = Self.patientTriesMax }
             // The receiver gets what the run's caller reads.
             let owner = try await self.service.record(of: message.run)?.owner
             let service = self.service.engine.service(for: owner == nil ? .admin : Caller(id: owner, role: .invoker))
@@ -172,7 +172,7 @@ package struct WebhookDelivery: Sendable {
     }
 
     private func warn(_ message: RunWebhook.Message, _ text: String) async {
-        guard self.service.engine.mesh.supports(.runWarnings), SystemPath.isSegment(message.run) else { return }
+        guard SystemPath.isSegment(message.run) else { return }
         _ = try? await self.service.actors.call(
             SystemPath.run(message.run), RunActor.Command.warn(RunWarning(at: nil, text)), as: Ignored.self)
     }

@@ -14,7 +14,6 @@ package struct Webhooks: CallerService {
 
     /// The stored form of a start's `webhook`.
     package func webhook(to url: String, secret: String) async throws -> RunWebhook {
-        try await self.engine.mesh.awaitSupport(of: .triggers)
         let headers = ["Content-Type": "application/json", Self.secretKey: secret]
         let webhook = RunWebhook(id: digest("run", url), url: url, headers: headers, format: RunWebhook.runFormat)
         try await self.check(webhook)

@@ -47,7 +47,7 @@ extension Builtin.Kind {
                 to: context.user.map { "user\n" + $0.key } ?? context.owner)
             let actors = try context.environment.memory().actors
             var session = SessionTrace?.none
-            if let own = context.session, actors.mesh.supports(.sessionTraces) {
+            if let own = context.session {
                 session = SessionTrace(
                     of: try AgentService.path(ofSession: own, agent: context.agent, owner: context.owner))
             }

@@ -19,7 +19,7 @@ package struct VectorBatch: Codable, Sendable {
     var source: String
     /// A batch with another version replaces the document.
     var version = ""
-    /// The embedding model. Nil from earlier releases.
+    /// The embedding model. A stored batch may not name it.
     var model: String?
     var scope: String?
     var metadata: [String: JSONValue] = [:]
