@@ -110,13 +110,13 @@ private func manifest(_ bytes: [UInt8], lock: String) throws {
     let first = bytes.prefix { $0 != 0x0A }
     try Data(first).write(to: URL(filePath: directory + "/package.json"))
     try Data(bytes.dropFirst(first.count)).write(to: URL(filePath: directory + "/" + lock))
-    guard let read = try? NodeManifest(in: directory, obeysSources: true) else { return }
+    guard let read = try? NodeManifest(in: directory) else { return }
     let changed = (read.withCompiler ?? read).withoutVersion
     require(!changed.wanted.contains { $0.name == "meshnode" }, "the SDK is still wanted")
     require(changed.npmLock?["packages"]?["node_modules/meshnode"] == nil, "the SDK is still locked")
     require(Set(read.wanted.map(\.name)).isSubset(of: changed.wanted.map(\.name)), "a package is lost")
     try changed.write()
-    let again = try NodeManifest(in: directory, obeysSources: true)
+    let again = try NodeManifest(in: directory)
     require(again?.fields == changed.fields && again?.npmLock == changed.npmLock, "a manifest came back as another")
 }
 

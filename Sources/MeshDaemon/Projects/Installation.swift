@@ -119,6 +119,9 @@ struct Installation: Sendable {
     /// Whether this program has installed it before. Its environments may need a repair.
     var isUnpacked: Bool { self.marked.starts(with: self.nodeStamp) }
 
+    /// Whether its directory stays as another program has installed it. See `ReleasePlan.obeysSources`.
+    func keepsEnvironments(of plan: ReleasePlan) -> Bool { plan.obeysSources != true && self.has(Self.mark) }
+
     @concurrent
     func isComplete() async -> Bool {
         await self.stamp() == self.marked && self.inventories.allSatisfy { !$0.exists || $0.isIntact }
@@ -170,8 +173,18 @@ struct Installation: Sendable {
 
     @concurrent
     func install(_ plan: ReleasePlan, variables: [String: String]) async throws {
+        do { try await self.runInstallers(of: plan, variables: variables) } catch var error as MeshError
+            where plan.obeysSources != true && !error.isTemporary
+        {
+            let fix = "this version was deployed without a check of its package sources, so deploy the project again"
+            error.hint = error.hint.isEmpty ? fix : error.hint + "; " + fix
+            throw error
+        }
+    }
+
+    private func runInstallers(of plan: ReleasePlan, variables: [String: String]) async throws {
         let workers = plan.source.workers.compactMap { $0.spec["command"]?.array?.first?.string }
-        let obeysSources = plan.obeysSources == true
+        let keeps = self.keepsEnvironments(of: plan)
         let isPython: (String) -> Bool = { $0.hasPrefix("python") || $0.hasSuffix(".py") }
         let isNode: (String) -> Bool = { ["node", "npm", "npx"].contains($0) || $0.hasSuffix("js") }
         let all = workers + plan.programs
@@ -181,14 +194,13 @@ struct Installation: Sendable {
             // A program that was installed without its package may still find the SDK in that Python.
             let script = Self.sdk.map { [$0 + "/python/meshnode/_install/__main__.py"] } ?? ["-m", "meshnode._install"]
             let own = variables.keys.filter { $0.hasPrefix("PIP_") || $0.hasPrefix("UV_") }.sorted()
-            let options = obeysSources ? ["--obey-sources", "--project", self.directory] + own : []
+            let options = ["--obey-sources", "--project", self.directory] + (keeps ? ["--keep"] : []) + own
             // In the project, a shim of pyenv would fail if the node lacks the Python of its .python-version.
             try await self.run(
-                [Self.python] + script + [self.root + "/env"] + options, variables: variables,
-                in: obeysSources ? self.root : nil)
+                [Self.python] + script + [self.root + "/env"] + options, variables: variables, in: self.root)
         }
         if all.contains(where: isNode) || self.has("package.json") && !all.allSatisfy(isPython) {
-            try await NodePackages(installation: self, obeysSources: obeysSources).install(variables: variables)
+            try await NodePackages(installation: self).install(variables: variables, keepsExisting: keeps)
         }
     }
 

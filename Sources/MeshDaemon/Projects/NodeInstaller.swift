@@ -9,8 +9,7 @@ struct NodeInstaller {
     let installation: Installation
     let manifest: NodeManifest
     let variables: [String: String]
-    /// Nil for a version that 0.5.0 has deployed.
-    let check: RegistryCheck?
+    let check: RegistryCheck
 
     /// Returns the notes for the person who deploys. `isFallback` means that npm has replaced pnpm.
     func install() async throws -> (notes: [String], isFallback: Bool) {
@@ -99,7 +98,7 @@ struct NodeInstaller {
 
     /// Runs a command that chooses versions.
     private func resolve(_ command: [String]) async throws {
-        try await self.check?.require(of: command[0])
+        try await self.check.require(of: command[0])
         try await self.installation.run(command, variables: self.variables)
     }
 }

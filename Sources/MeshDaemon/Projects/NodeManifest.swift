@@ -23,14 +23,12 @@ struct NodeManifest {
     private let directory: String
 
     /// Nil without a `package.json`.
-    init?(in directory: String, obeysSources: Bool) throws {
+    init?(in directory: String) throws {
         guard let fields = try Self.object("package.json", in: directory) else { return nil }
         self.directory = directory
         self.fields = Self.withoutSDK(fields)
-        var locks = obeysSources ? ["npm-shrinkwrap.json", "package-lock.json", Self.pnpmLock] : ["package-lock.json"]
-        if obeysSources, fields["packageManager"]?.string?.hasPrefix("pnpm") == true {
-            locks.insert(Self.pnpmLock, at: 0)
-        }
+        var locks = ["npm-shrinkwrap.json", "package-lock.json", Self.pnpmLock]
+        if fields["packageManager"]?.string?.hasPrefix("pnpm") == true { locks.insert(Self.pnpmLock, at: 0) }
         self.lock = locks.first { FileManager.default.fileExists(atPath: directory + "/" + $0) }
         if self.lock == Self.pnpmLock {
             self.pnpmLines = Self.lines(Self.pnpmLock, in: directory)
@@ -39,7 +37,7 @@ struct NodeManifest {
             self.npmLock = try Self.object(lock, in: directory)
             self.changeNpmLock(root: Self.withoutSDK, package: Self.sdk) { _ in nil }
         }
-        if obeysSources { self.removeHookTools() }
+        self.removeHookTools()
     }
 
     /// The versions or places of the packages that the workers need, by name.

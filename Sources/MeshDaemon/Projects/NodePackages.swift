@@ -11,17 +11,15 @@ struct NodePackages {
     private static let nodeFile = "/.meshnode-node"
 
     let installation: Installation
-    let obeysSources: Bool
 
     private var own: String { self.installation.directory + "/node_modules" }
     private var pnpmSettings: [String] { NodeManifest.lines("pnpm-workspace.yaml", in: self.installation.directory) }
 
-    func install(variables: [String: String]) async throws {
+    /// - Parameter keepsExisting: a `node_modules` that still works stays, however it was installed.
+    func install(variables: [String: String], keepsExisting: Bool) async throws {
         try self.linkSDK()
-        guard let manifest = try NodeManifest(in: self.installation.directory, obeysSources: self.obeysSources) else {
-            return
-        }
-        guard self.obeysSources else { return try await self.install(manifest, variables: variables) }
+        if keepsExisting, try await self.keepExisting() { return }
+        guard let manifest = try NodeManifest(in: self.installation.directory) else { return }
         try self.checkPlaces(of: manifest)
         if manifest.lock == nil, let lock = Self.foreignLocks.first(where: self.installation.has) {
             try self.installation.note([
@@ -40,11 +38,28 @@ struct NodePackages {
         }
     }
 
+    /// Returns false if `node_modules` is missing, damaged or built for another Node.
+    private func keepExisting() async throws -> Bool {
+        guard self.installation.has("node_modules") else { return false }
+        let node = await self.installation.nodeVersion()
+        // One without an inventory or without Node's version is taken as it is.
+        if !self.installation.has("node_modules" + Self.nodeFile) {
+            let inventory = Inventory(directory: self.own)
+            if !inventory.exists { try inventory.write() }
+            try Data(node.utf8).write(to: URL(filePath: self.own + Self.nodeFile))
+        }
+        return self.isInstalled(for: node)
+    }
+
+    private func isInstalled(for node: String) -> Bool {
+        NodeManifest.lines(Self.nodeFile, in: self.own) == [node] && Inventory(directory: self.own).isIntact
+    }
+
     private func install(_ manifest: NodeManifest, variables: [String: String]) async throws {
         try manifest.write()
         let node = await self.installation.nodeVersion()
         // Workers may be running here while the version's Python environment is repaired.
-        if NodeManifest.lines(Self.nodeFile, in: self.own) == [node], Inventory(directory: self.own).isIntact {
+        if self.isInstalled(for: node) {
             return try self.installation.note(NodeManifest.lines(Installation.notesFile, in: self.own))
         }
         try self.installation.remove("node_modules")
@@ -58,11 +73,9 @@ struct NodePackages {
         let files = FileManager.default
         if shared.map({ Inventory(directory: $0 + "/node_modules").isIntact }) != true {
             let isPnpm = manifest.lock == NodeManifest.pnpmLock
-            let check =
-                self.obeysSources ? RegistryCheck(of: self.installation, isPnpm: isPnpm, variables: variables) : nil
+            let check = RegistryCheck(of: self.installation, isPnpm: isPnpm, variables: variables)
             let (notes, isFallback) = try await NodeInstaller(
-                installation: self.installation, manifest: manifest, variables: check?.toolVariables ?? variables,
-                check: check
+                installation: self.installation, manifest: manifest, variables: check.toolVariables, check: check
             ).install()
             try files.createDirectory(atPath: self.own, withIntermediateDirectories: true)
             try Inventory(directory: self.own).write()
@@ -88,17 +101,12 @@ struct NodePackages {
     }
 
     private func sharedPlace(for manifest: NodeManifest, node: String, variables: [String: String]) -> String {
-        let manifest = self.obeysSources ? manifest.withoutVersion : manifest
-        let texts = self.sources(given: variables) + manifest.pnpmLines + (self.obeysSources ? self.pnpmSettings : [])
+        let manifest = manifest.withoutVersion
+        let texts = self.sources(given: variables) + manifest.pnpmLines + self.pnpmSettings
         let inputs: [JSONValue] =
             [.object(manifest.fields), .object(manifest.npmLock ?? [:])] + texts.map(JSONValue.string)
-        let earlier = self.installation.root + "/env/node-" + contentDigest(of: JSON.encode(JSONValue.array(inputs)))
-        let place = earlier + "-" + node
-        // 0.5.0 has named it without Node's version. An upgrade of meshnode must not need the registry.
-        if !self.obeysSources, (try? FileManager.default.moveItem(atPath: earlier, toPath: place)) != nil {
-            try? Inventory(directory: place + "/node_modules").write()
-        }
-        return place
+        let digest = contentDigest(of: JSON.encode(JSONValue.array(inputs)))
+        return "\(self.installation.root)/env/node-\(digest)-\(node)"
     }
 
     private func isWorkspace(_ manifest: NodeManifest) -> Bool {
@@ -125,7 +133,6 @@ struct NodePackages {
 
     /// What decides where packages come from. Versions that differ in this share no installation.
     private func sources(given variables: [String: String]) -> [String] {
-        guard self.obeysSources else { return [] }
         let settings = self.settings
         let own = variables.filter { name, _ in
             name.lowercased().hasPrefix("npm_config_") || settings.contains { $0.contains("${\(name)}") }

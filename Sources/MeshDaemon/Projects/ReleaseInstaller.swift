@@ -172,7 +172,9 @@ actor ReleaseInstaller: ReleaseHost {
             do {
                 let plan = try await self.plan(of: release)
                 // A repair leaves the files in place, since other workers may be running there.
-                if !installation.isUnpacked { try await installation.unpack(self.store.read(.code, of: release)) }
+                if !installation.isUnpacked, !installation.keepsEnvironments(of: plan) {
+                    try await installation.unpack(self.store.read(.code, of: release))
+                }
                 // They may name a private index.
                 let variables = (try? await self.variables(of: release)) ?? [:]
                 try await Secrets.within(release) { try await installation.install(plan, variables: variables) }

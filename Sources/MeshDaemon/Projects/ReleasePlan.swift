@@ -19,7 +19,8 @@ struct ReleasePlan: Codable, Sendable {
     var programs: [String]
     /// The variables, encrypted. The cipher gives equal contents equal bytes.
     var sealed: String?
-    /// Packages come only from the sources that the project names. Nil in the versions that 0.5.0 has deployed.
+    /// True in every new plan. Without it, the version's environments may have packages from other sources than the
+    /// project names, and today's installer would not find them, so a node keeps those that it has.
     var obeysSources: Bool?
 
     private enum CodingKeys: String, CodingKey { case source, programs, sealed, obeysSources }

@@ -3,18 +3,20 @@
 import os
 import re
 import shutil
+import site
 import sys
+import venv
 from pathlib import Path
 
 import pytest
 
 from meshnode._install import _tools
-from meshnode._install._environments import find_lock, replace
+from meshnode._install._environments import INVENTORY, MARK, find_lock, keep, replace
 from meshnode._install._interpreters import Python, release, satisfies
 from meshnode._install._lists import with_extras
 from meshnode._install._locked import LockedDependencies
 from meshnode._install._locks import Pin, PoetryLock, UvLock
-from meshnode._install._support import excerpt, notes, read_toml
+from meshnode._install._support import SDK, excerpt, notes, read_toml, site_packages
 from meshnode._install._unlocked import Dependencies
 
 PROJECT = '[project]\nname = "shop"\nversion = "1"\ndependencies = ["billing"]\n'
@@ -80,11 +82,10 @@ def test_an_extra_index_shares_no_installation_with_the_same_default_index() -> 
     assert Dependencies(["PIP_INDEX_URL"]).digest() != Dependencies(["PIP_EXTRA_INDEX_URL"]).digest()
 
 
-def test_only_an_index_that_is_named_and_obeyed_changes_the_digest() -> None:
+def test_an_index_that_is_named_changes_the_digest() -> None:
     Path("pyproject.toml").write_text(PROJECT)
-    released, plain = Dependencies(None).digest(), Dependencies([]).digest()
+    plain = Dependencies([]).digest()
     Path("pyproject.toml").write_text(PROJECT + "[[tool.uv.index]]\n" + TEAM)
-    assert Dependencies(None).digest() == released
     assert Dependencies([]).digest() != plain
 
 
@@ -210,3 +211,29 @@ def test_a_failed_repair_keeps_the_environment(tmp_path: Path) -> None:
 def test_a_note_has_no_value_of_a_variable() -> None:
     os.environ["DB_PWD"] = "swordfish"
     assert excerpt("swordfish at http://ann:pw@team") == "$DB_PWD at http://team"
+
+
+@pytest.fixture
+def environment() -> Path:
+    """The project's `.venv`, with a package of its own, another SDK and no inventory."""
+    place = Path("env/python-1/venv").absolute()
+    venv.create(place, symlinks=True)
+    (site_packages(place) / "node.pth").write_text("\n".join(site.getsitepackages()))
+    (site_packages(place) / "billing.py").write_text("VERSION = 1")
+    (place.parent / MARK).write_text("another SDK")
+    Path(".venv").symlink_to(place)
+    return place
+
+
+def test_a_kept_environment_gets_this_sdk_and_keeps_its_packages(environment: Path) -> None:
+    assert keep()
+    assert (site_packages(environment) / "meshnode/__init__.py").read_text() == (SDK / "__init__.py").read_text()
+    assert "billing.py" in (environment / INVENTORY).read_text()
+    (site_packages(environment) / "billing.py").write_text("")
+    assert not keep()
+
+
+@pytest.mark.parametrize("lost", [".venv", f"env/python-1/{MARK}", ".venv/bin/python", ".venv/lib/*/*/node.pth"])
+def test_an_environment_that_does_not_work_is_not_kept(environment: Path, lost: str) -> None:
+    next(Path().glob(lost)).unlink()
+    assert not keep()

@@ -1,13 +1,13 @@
 """Gives a project a `.venv` with its dependencies and this SDK.
 
-usage: __main__.py ENVIRONMENTS [--obey-sources [--project DIRECTORY] [VARIABLE...]]
+usage: __main__.py ENVIRONMENTS --obey-sources [--project DIRECTORY] [--keep] [VARIABLE...]
 
 A node runs this file before anything is installed, so the installer imports only the standard library. `.venv` is a
 link into ENVIRONMENTS, where projects with the same dependencies share a directory. No index has the SDK, so none is
 asked.
 
-With `--obey-sources`, a package comes from the source that the project names, or the installation fails. Each VARIABLE
-is a setting of pip or uv that the project has given. The versions that 0.5.0 has deployed are installed without it.
+A package comes from the source that the project names, or the installation fails. Each VARIABLE is a setting of pip or
+uv that the project has given. With `--keep`, a `.venv` that still works stays, however it was installed.
 """
 
 import os
@@ -22,14 +22,17 @@ def main(environments: str, *options: str) -> None:
         sys.dont_write_bytecode = True
         sys.modules["meshnode"] = package = types.ModuleType("meshnode")
         package.__path__ = [str(Path(__file__).resolve().parent.parent)]
-    from meshnode._install._environments import prepare
+    from meshnode._install._environments import keep, prepare
 
-    variables = list(options[1:]) if options[:1] == ("--obey-sources",) else None
-    if variables and variables[0] == "--project":
-        os.chdir(variables[1])
-        del variables[:2]
+    if options[:1] != ("--obey-sources",):
+        sys.exit(__doc__)
+    rest = list(options[1:])
+    if rest[:1] == ["--project"]:
+        os.chdir(rest[1])
+        del rest[:2]
     try:
-        prepare(Path(environments), variables)
+        if not ("--keep" in rest and keep()):
+            prepare(Path(environments), [name for name in rest if name != "--keep"])
     except (OSError, UnicodeError) as failure:
         sys.exit(str(failure))
 

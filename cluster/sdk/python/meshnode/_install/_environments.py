@@ -20,6 +20,7 @@ from meshnode._install._support import (
     PYPROJECT,
     REQUIREMENTS,
     SDK,
+    attempt,
     digest,
     name_of,
     notes,
@@ -34,6 +35,8 @@ from meshnode._install._unlocked import Dependencies
 WORKSPACE = Path(".meshnode-workspace")
 # The node reads these two. Inventory.swift describes the format of the second.
 NOTES, INVENTORY = ".meshnode-notes", ".meshnode-inventory"
+# Beside a complete environment, with the digest of its SDK.
+MARK = "installed"
 FOREIGN_LOCKS = "Pipfile.lock", "pdm.lock", "pylock.toml", "requirements.lock", "pixi.lock"
 
 
@@ -111,42 +114,65 @@ def replace(environment: Path, install: Callable[[Path], None]) -> None:
     shutil.rmtree(old, ignore_errors=True)
 
 
-def prepare(environments: Path, variables: list[str] | None) -> None:
-    tools = environments.parent / "tools"
-    dependencies = Dependencies(None) if variables is None else plan(variables, tools)
-    home = environments / f"python-{dependencies.digest()}"
-    environment, mark, sdk = home / "venv", home / "installed", digest([], [SDK])
-    said, count = home / "notes", len(notes)
+def update_sdk(home: Path) -> None:
+    """An upgrade of the node replaces the SDK, and leaves the other packages as they are."""
+    environment, mark, sdk = home / "venv", home / MARK, digest([], [SDK])
+    if mark.exists() and mark.read_text() == sdk:
+        return
+    copy = site_packages(environment) / "meshnode"
+    shutil.rmtree(copy, ignore_errors=True)
+    for file in SDK.rglob("*.py"):
+        target = copy / file.relative_to(SDK)
+        target.parent.mkdir(parents=True, exist_ok=True)
+        shutil.copyfile(file, target)
+    write_inventory(environment)
+    # After a power cut, the mark must not vouch for empty files.
+    run("sync", "-f", home)
+    mark.write_text(sdk)
+
+
+def is_installed(home: Path) -> bool:
+    environment, mark = home / "venv", home / MARK
+    marked = mark.read_text() if mark.exists() else None
+    if not (marked and (environment / "bin/python").exists()):
+        return False
+    # An environment with another SDK may never have had an inventory.
+    return is_intact(environment) or (not (environment / INVENTORY).exists() and marked != digest([], [SDK]))
+
+
+def keep() -> bool:
+    """Gives the project's `.venv` this SDK. Returns False if that environment is missing or does not work."""
+    link = Path(".venv")
+    if not (link.is_symlink() and link.exists()):
+        return False
+    home = link.readlink().parent
     with _tools.exclusive(home):
-        marked = mark.read_text() if mark.exists() else None
-        # 0.5.0 wrote no inventory.
-        is_older = marked not in (None, sdk) and not (environment / INVENTORY).exists()
-        if not (marked and (environment / "bin/python").exists() and (is_older or is_intact(environment))):
-            marked = None
-            mark.unlink(missing_ok=True)
+        if not is_installed(home):
+            return False
+        update_sdk(home)
+    # The node may have another Python by now, or the SDK other requirements.
+    return attempt(link / "bin/python", "-I", "-c", "import meshnode") is None
+
+
+def prepare(environments: Path, variables: list[str]) -> None:
+    tools = environments.parent / "tools"
+    dependencies = plan(variables, tools)
+    home = environments / f"python-{dependencies.digest()}"
+    environment, said, count = home / "venv", home / "notes", len(notes)
+    with _tools.exclusive(home):
+        if not is_installed(home):
+            (home / MARK).unlink(missing_ok=True)
             if environment.is_symlink() or (environment / INVENTORY).exists():
                 replace(environment, lambda place: dependencies.install(place, tools))
             else:
                 shutil.rmtree(environment, ignore_errors=True)
                 dependencies.install(environment, tools)
             said.write_text("\n".join(notes[count:]), "utf-8")
-        # An upgrade of the node replaces the SDK, and leaves the other packages as they are.
-        if marked != sdk:
-            copy = site_packages(environment) / "meshnode"
-            shutil.rmtree(copy, ignore_errors=True)
-            for file in SDK.rglob("*.py"):
-                target = copy / file.relative_to(SDK)
-                target.parent.mkdir(parents=True, exist_ok=True)
-                shutil.copyfile(file, target)
-            write_inventory(environment)
-            # After a power cut, the mark must not vouch for empty files.
-            run("sync", "-f", home)
-            mark.write_text(sdk)
+        update_sdk(home)
         notes[count:] = said.read_text("utf-8").splitlines() if said.exists() else []
     Path(".venv").unlink(missing_ok=True)
     Path(".venv").symlink_to(environment)
-    if variables is not None:
-        describe_project(read_toml(PYPROJECT), dependencies.python.path)
-        version = ".".join(map(str, dependencies.python.version[:2]))
-        lines = [line + f" (Python {version})" * (" installs " in line[:16]) for line in notes]
-        Path(NOTES).write_text("".join(line + "\n" for line in lines), "utf-8")
+    describe_project(read_toml(PYPROJECT), dependencies.python.path)
+    version = ".".join(map(str, dependencies.python.version[:2]))
+    lines = [line + f" (Python {version})" * (" installs " in line[:16]) for line in notes]
+    Path(NOTES).write_text("".join(line + "\n" for line in lines), "utf-8")

@@ -1,4 +1,4 @@
-"""Installs a list of requirements, and every version that 0.5.0 has deployed."""
+"""Installs a list of requirements, without a lock."""
 
 from __future__ import annotations
 
@@ -12,9 +12,8 @@ from pathlib import Path
 from meshnode._install import _tools
 from meshnode._install._indexes import Indexes, poetry_entries
 from meshnode._install._interpreters import OWN, Python
-from meshnode._install._lists import declared, read_requirements, sdk_requirements, split_sdk, with_extras
+from meshnode._install._lists import declared, read_requirements, sdk_requirements, split_sdk
 from meshnode._install._support import (
-    LOCK,
     PYPROJECT,
     REQUIREMENTS,
     digest,
@@ -30,11 +29,10 @@ from meshnode._install._support import (
 class Dependencies:
     """What the project in the working directory needs."""
 
-    def __init__(self, variables: list[str] | None, python: Python = OWN) -> None:
-        """Without `variables`, it does what 0.5.0 did: only uv obeys the sources that the project names."""
+    def __init__(self, variables: list[str], python: Python = OWN) -> None:
         settings = read_toml(PYPROJECT)
         self.python, self.tools = python, settings.get("tool", {})
-        self.file = REQUIREMENTS if REQUIREMENTS.exists() and not LOCK.exists() else PYPROJECT
+        self.file = REQUIREMENTS if REQUIREMENTS.exists() else PYPROJECT
         if self.file == REQUIREMENTS:
             lines = read_requirements(REQUIREMENTS)
         elif "project" not in settings and "poetry" in self.tools:
@@ -42,28 +40,22 @@ class Dependencies:
         elif "project" not in settings and Path("Pipfile").exists():
             sys.exit("a deploy does not read Pipenv's list; export it to requirements.txt")
         else:
-            lines = with_extras(settings.get("project", {}), []) if variables is None else declared(settings)
+            lines = declared(settings)
         self.own, extras = split_sdk(lines)
         self.of_sdk = sdk_requirements(extras)
         self.is_plain = not self.own and not extras
         wheels = {name_of(found[1]) for line in self.own if (found := re.search(r"([^/-]+)-[^/]*\.whl", line))}
         sources = map(name_of, self.tools.get("uv", {}).get("sources", {}))
         self.sources = set(sources) - wheels - {"meshnode"}
-        self.locked = [
-            package
-            for package in read_toml(LOCK).get("package", [])
-            if package["name"] != "meshnode" and "." not in package["source"].values()
-        ]
-        self.indexes = None if variables is None or not self.own else Indexes(self.tools, self.own, variables)
+        self.indexes = Indexes(self.tools, self.own, variables) if self.own else None
 
     def _words(self) -> list[str]:
         return [word.removeprefix("file:") for line in self.own for word in re.split(r"[\s=\[;]+", line)]
 
     def digest(self) -> str:
         """It covers the wheels and packages among the project's own files."""
-        words = self._words() + [place for package in self.locked for place in package["source"].values()]
-        local = [Path(word) for word in words if os.path.exists(word) and not word.startswith(("/", ".."))]
-        files = [LOCK, Path(".python-version"), Path("uv.toml"), *local]
+        local = [Path(word) for word in self._words() if os.path.exists(word) and not word.startswith(("/", ".."))]
+        files = [Path(".python-version"), Path("uv.toml"), *local]
         sources = [str(self.file), *self.indexes.addresses(), *self._elsewhere()] if self.indexes else []
         # Otherwise a project that makes this index its default one would keep the packages of another index.
         sources += ["extra index"] if self.indexes and "PIP_EXTRA_INDEX_URL" in self.indexes.given else []
@@ -93,12 +85,14 @@ class Dependencies:
 
     def install(self, environment: Path, tools: Path) -> None:
         uv = shutil.which("uv")
-        if self.sources and not (uv and LOCK.exists()):
+        if self.sources:
             # An index may have another package of that name.
-            fix = "install uv on the node" if LOCK.exists() else "run 'uv lock', and deploy that file"
-            sys.exit(f"tool.uv.sources names {min(self.sources)}, which needs a uv.lock and uv; {fix}")
+            sys.exit(
+                f"tool.uv.sources names {min(self.sources)}, which needs a uv.lock and uv; "
+                "run 'uv lock', and deploy that file"
+            )
         places = [*site.getsitepackages(), site.getusersitepackages(), *sys.path[1:]]
-        if self.is_plain and not self.locked and self.python == OWN:
+        if self.is_plain and self.python == OWN:
             packages = _tools.versions(places)
             if all(_tools.is_installed(line, packages) for line in self.of_sdk):
                 run(sys.executable, "-I", "-m", "venv", "--without-pip", environment)
@@ -107,22 +101,15 @@ class Dependencies:
         if self.indexes:
             uv = self._obey_sources(self.indexes, tools)
             notes.append(f"{'uv' if uv else 'pip'} installs {self.file}, without a lock")
-        own = self.own
-        if uv and LOCK.exists():
-            without = "--no-dev", "--no-editable", "--no-install-project", "--no-install-package", "meshnode"
-            run(uv, "sync", "--quiet", "--frozen", *without, UV_PROJECT_ENVIRONMENT=str(environment))
-            own = []
-        elif uv:
+        if uv:
             run(uv, "venv", "--quiet", "--no-project", "--python", self.python.path, environment)
         else:
             run(self.python.path, "-I", "-m", "venv", environment)
-        names = [package["name"] for package in self.locked]
-        unique = [each for each in self.locked if names.count(each["name"]) == 1 and "registry" in each["source"]]
-        pins = [f"{each['name']}=={each['version']}" for each in unique]
-        options = [line for line in own if line.startswith("-") and line != "--require-hashes"]
+        pins: list[str] = []
+        options = [line for line in self.own if line.startswith("-") and line != "--require-hashes"]
         # If one requirement of an installation has a hash, all must have one.
-        has_hashes = any("--hash" in line for line in own)
-        for lines in [own, options + self.of_sdk] if has_hashes else [own + self.of_sdk]:
+        has_hashes = any("--hash" in line for line in self.own)
+        for lines in [self.own, options + self.of_sdk] if has_hashes else [self.own + self.of_sdk]:
             _tools.install(_tools.installer(environment, uv), lines, pins)
             if has_hashes and self.indexes:
                 installed = _tools.versions([str(site_packages(environment))])
