@@ -1,3 +1,4 @@
+internal import MeshAPI
 internal import MeshServices
 internal import MeshWorkspaces
 
@@ -26,7 +27,8 @@ struct Comparison {
 
     func verdict(putting local: FileVersion, at path: WorkPath) -> Verdict {
         let remote = self.remote[path]
-        guard local != remote?.version, PlantedBug.current != .blindPut else { return .copy }
+        if planted(.blindPut) { return .copy }
+        guard local != remote?.version else { return .copy }
         guard let last = self.base(forPutting: path) else {
             if remote?.changed != true { return .copy }
             if local == remote?.put?.version { return .keep }
@@ -81,7 +83,8 @@ struct Comparison {
 
     /// Whether the workspace's version descends neither from what this directory has put, nor from a newer put.
     private func hasLostPut(at path: WorkPath) -> Bool {
-        guard let own = self.lastCopy[path]?.put, PlantedBug.current != .trustedPut else { return false }
+        if planted(.trustedPut) { return false }
+        guard let own = self.lastCopy[path]?.put else { return false }
         guard let put = self.remote[path]?.put else { return true }
         return put.version != own.version && put.modified <= own.modified
     }

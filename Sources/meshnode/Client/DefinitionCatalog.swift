@@ -23,12 +23,7 @@ struct DefinitionCatalog {
     let definitions: [DefinitionView]
 
     init(at node: NodeAPI) async throws {
-        do {
-            self.definitions = try await node.decoded(DefinitionList.self, "/v1/definitions?kind=all").value.definitions
-        } catch let failure as CommandFailure where failure.code == .invalidArgument {
-            // A node of the first release has only actors, and refuses the parameter.
-            self.definitions = try await node.decoded(DefinitionList.self, "/v1/definitions").value.definitions
-        }
+        self.definitions = try await node.decoded(DefinitionList.self, "/v1/definitions?kind=all").value.definitions
     }
 
     /// Reads `NAME`, `KIND`, `KIND NAME...` or `KIND/NAME...`. A single word is a name if a definition has it.

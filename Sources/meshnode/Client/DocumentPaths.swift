@@ -6,7 +6,7 @@ internal import MeshKnowledge
 /// Relates the files of this machine to the documents of a pipeline.
 ///
 /// A file's identity is its absolute path without links. Its source, which people and models see, is the path as it was
-/// first given. A document without a path came over HTTP or from an earlier version, and its source is read as one.
+/// first given. A document without a path was stored without one, as over HTTP, and its source is read as one.
 struct DocumentPaths {
     /// Where a file's passages go.
     struct Target {

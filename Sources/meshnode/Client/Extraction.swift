@@ -6,8 +6,7 @@ struct Extraction {
 
     private let top: LocalDirectory
     private let replacesAll: Bool
-    /// Nil only with `replacesAll`.
-    private var comparison: Comparison?
+    private var comparison: Comparison
     private(set) var count = 0
     /// The files that only their user has changed or removed.
     private(set) var kept: [WorkPath] = []
@@ -23,15 +22,15 @@ struct Extraction {
     /// The directories that their user has removed. They exist for the time being, in case a new file belongs in them.
     private var removed: Set<WorkPath> = []
 
-    init(into top: LocalDirectory, replacesAll: Bool, comparison: Comparison?) {
+    init(into top: LocalDirectory, replacesAll: Bool, comparison: Comparison) {
         self.top = top
         self.replacesAll = replacesAll
         self.comparison = comparison
-        self.comparison?.forgetIfEmptied(top)
+        self.comparison.forgetIfEmptied(top)
     }
 
     mutating func add(_ archive: TarReader) async throws {
-        defer { self.comparison?.lastCopy.save() }
+        defer { self.comparison.lastCopy.save() }
         while let member = try await archive.next() {
             guard let path = WorkPath(member.path) else {
                 throw CommandFailure("the node has sent the invalid path \(member.path.debugDescription)")
@@ -40,7 +39,7 @@ struct Extraction {
             let parent = isSkipped ? nil : try self.top.directory(path.parent)
             guard let parent, path.name != ".git" || parent.status(of: path.name) == nil else {
                 if parent != nil { self.repositories.append(path) }
-                if self.blocked.contains(where: path.isWithin), self.comparison?.isUnchangedInWorkspace(path) != true {
+                if self.blocked.contains(where: path.isWithin), !self.comparison.isUnchangedInWorkspace(path) {
                     self.conflicts.append(path)
                 }
                 try await Self.copy(member, from: archive, to: nil)
@@ -76,7 +75,7 @@ struct Extraction {
         }
         if old == nil, verdict != .copy { self.removed.insert(path) }
         if old == nil || verdict == .copy { self.directories.append((path, member)) }
-        if verdict == .copy { self.comparison?.noteGet(of: version, as: version, at: path) }
+        if verdict == .copy { self.comparison.noteGet(of: version, as: version, at: path) }
     }
 
     /// A file is replaced only by a whole one, and never written through a hard link.
@@ -101,7 +100,7 @@ struct Extraction {
         case .conflict: self.conflicts.append(path)
         case .copy:
             try parent.rename(partial, to: path.name)
-            self.comparison?.noteGet(of: remote, as: local, at: path)
+            self.comparison.noteGet(of: remote, as: local, at: path)
             self.count += 1
         }
     }
@@ -111,10 +110,10 @@ struct Extraction {
     {
         let old = parent.status(of: path.name)
         var verdict = Comparison.Verdict.copy
-        if let comparison = self.comparison, !self.replacesAll {
+        if !self.replacesAll {
             let local = try old.map { try FileVersion(of: path.name, $0, in: parent) }
             let isOlder = member.modified < old?.modified ?? .min
-            verdict = comparison.verdict(getting: version, over: local, at: path, isOlder: isOlder)
+            verdict = self.comparison.verdict(getting: version, over: local, at: path, isOlder: isOlder)
         }
         if let old, old.kind != .link, (old.kind == .directory) != version.isDirectory, verdict != .keep {
             throw CommandFailure("only one of the two has a directory at \(path)", hint: "move yours away")

@@ -77,9 +77,9 @@ final class LocalArchive: Sendable {
                 let header = TarHeader(path: name, kind: kind, mode: status.mode, modified: status.modified)
                 members.append(Member(path: path, header: header))
             }
-            guard WorkspaceLimits.current.admit(count: members.count, bytes: bytes) else {
+            guard WorkspaceLimits.admit(count: members.count, bytes: bytes) else {
                 throw CommandFailure(
-                    "\(given) has more than \(WorkspaceLimits.current)",
+                    "\(given) has more than \(WorkspaceLimits.text)",
                     hint: "put a copy without build output and installed packages, such as a fresh clone",
                     status: .usage)
             }

@@ -132,7 +132,7 @@ final class MCPBridge: Sendable {
                 if response.status == .accepted { return false }
                 throw CommandFailure(
                     "\(self.node.address.description) answered HTTP \(response.status.code) at /mcp",
-                    hint: "check the address, and upgrade the node if it has no MCP server")
+                    hint: "check that the address is that of a node's HTTP API")
             }
             guard let id else { throw CommandFailure(printable(message["error"]?["message"]?.text ?? "")) }
             // A request that was refused before it was read has no id in its error.

@@ -53,7 +53,7 @@ extension RetryPreview {
             ]
         }
         var entries: [[String]] = []
-        for step in self.unsettled ?? [] {
+        for step in self.unsettled {
             var lines = ["step \(step.step) is unsettled: \(step.reason)"]
             if let input = step.input { lines.append("  input: \(input.json)") }
             for earlier in step.candidates {
@@ -63,18 +63,18 @@ extension RetryPreview {
             }
             entries.append(lines + commands(step.step))
         }
-        for step in self.interrupted ?? [] {
+        for step in self.interrupted {
             entries.append(
                 ["step \(step) is marked 'once' and was interrupted, so it gets outcome_unknown unless you settle it"]
                     + commands(step))
         }
-        for failure in self.replayedFailures ?? [] {
+        for failure in self.replayedFailures {
             entries.append([
                 "step \(failure.step) has failed, and a retry only replays that: \(failure.error)",
                 "  to execute it again: meshnode runs retry \(run) \(Self.option("--execute", failure.step))",
             ])
         }
-        for failure in self.failedOnce ?? [] where withFailedOnce {
+        for failure in self.failedOnce where withFailedOnce {
             let option = Self.options(settling: failure.step).result
             entries.append([
                 "step \(failure.step) is marked 'once', but has failed and would execute again: \(failure.error)",

@@ -4,7 +4,7 @@ internal import MeshCore
 internal import MeshEngine
 internal import MeshServices
 
-// Reading runs in parts. A node of 0.3.0 refuses the parameters for that, and is asked again without them.
+// Reading runs in parts.
 extension NodeAPI {
     private static let readTimeout = Duration.seconds(120)
 
@@ -12,12 +12,13 @@ extension NodeAPI {
     func runs(at path: String, after: String?, limit: Int, isBrief: Bool) async throws -> RunList {
         let paged =
             path + (path.hasSuffix("?") ? "" : "&") + query(["after": after, "limit": String(limit)]).dropFirst()
-        return try await self.decoded(RunList.self, paged, adding: isBrief ? "&brief=true" : nil, named: "brief").value
+        return try await self.decoded(RunList.self, paged + (isBrief ? "&brief=true" : ""), timeout: Self.readTimeout)
+            .value
     }
 
     func run(_ id: String, page: String?) async throws -> (value: RunView, bytes: [UInt8]) {
-        try await self.decoded(
-            RunView.self, Self.path(ofRun: id), adding: page.map { query(["page": $0]) }, named: "page")
+        let path = Self.path(ofRun: id) + (page.map { query(["page": $0]) } ?? "")
+        return try await self.decoded(RunView.self, path, timeout: Self.readTimeout)
     }
 
     /// Calls `body` with the JSON of each `StepList` of the page, or of the whole run.
@@ -29,19 +30,6 @@ extension NodeAPI {
             let (position, bytes) = try await self.decoded(Position.self, path, timeout: Self.readTimeout)
             try body(bytes)
             cursor = position.next
-        }
-    }
-
-    private func decoded<Value: Decodable>(
-        _ type: Value.Type, _ path: String, adding parameter: String?, named name: String
-    )
-        async throws -> (value: Value, bytes: [UInt8])
-    {
-        do { return try await self.decoded(type, path + (parameter ?? ""), timeout: Self.readTimeout) } catch let
-            failure as CommandFailure
-            where parameter != nil && failure.code == .invalidArgument && failure.message.contains("'\(name)'")
-        {
-            return try await self.decoded(type, path, timeout: Self.readTimeout)
         }
     }
 }

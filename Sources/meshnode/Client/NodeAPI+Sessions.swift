@@ -6,7 +6,7 @@ internal import MeshSupport
 extension NodeAPI {
     /// Warns if a command names a channel's session without its owner, and so gets another session of that name.
     ///
-    /// It reports no error: an older node refuses the request, and the command itself meets any other cause.
+    /// It reports no error, since the command itself meets the same cause.
     func warnOfChannel(session: String?, of agent: String?, owner: String?) async {
         struct Answer: Decodable {
             var session: ChannelSession?

@@ -64,6 +64,7 @@ extension RunView {
     }
 
     var stallLines: [String] {
+        if let stall = self.stalled, !stall.allowsRetry { return [printable(stall.hint ?? "")] }
         if let stall = self.stalled, let step = stall.unsettled?.first {
             let (execute, result) = RetryPreview.options(settling: step)
             let remedy = "settle it: meshnode runs retry \(self.id) \(execute), or \(result); --dry-run shows more"

@@ -70,14 +70,10 @@ struct RunClient: Sendable {
         try await self.ask { try await $0.decoded(RunView.self, NodeAPI.path(ofRun: id)).value }
     }
 
-    /// The run, or the latest that continues it. An older node refuses the parameter, and gives the run itself.
+    /// The run, or the latest that continues it.
     func current(_ id: String, query: String = "") async throws -> RunView {
         let path = NodeAPI.path(ofRun: id) + "?follow=true" + query
-        do { return try await self.ask { try await $0.decoded(RunView.self, path).value } } catch let failure
-            as CommandFailure where failure.code == .invalidArgument
-        {
-            return try await self.run(id)
-        }
+        return try await self.ask { try await $0.decoded(RunView.self, path).value }
     }
 
     /// The run that continues `run`, or the latest that continues `first` if that one has expired.

@@ -64,7 +64,7 @@ struct BackupCommand: DataDirectoryCommand {
                 result.bytes += end.count
             }
         }
-        // The backup is good, also if the node is too old to record it.
+        // The backup is good, also if the mesh cannot record it.
         do { if self.record != false { try await self.note(BackupOrigin(start: start)) } } catch let error
             as CommandFailure where self.record == nil
         { warn("the backup is complete, but the mesh has not recorded its time: \(error.message)") }

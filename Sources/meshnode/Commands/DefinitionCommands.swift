@@ -79,7 +79,7 @@ extension NodeAPI {
         }
         let files = read.files.withDirectories()
         let origin = files.files.first?.directory.map { [(DefinitionFiles.directoryHeader, percentEncoded($0))] }
-        // A single file is sent as it is, which nodes of earlier versions accept too.
+        // A single file is sent as it is.
         let isSingle = files.files.count == 1
         let (view, answer) = try await self.decoded(
             DefinitionList.self, "/v1/definitions" + (isDryRun ? "?dry_run=true" : isWatched ? "?watched=true" : ""),

@@ -110,17 +110,17 @@ struct FilesPutCommand: DataDirectoryCommand {
             _ = try await node.request("PUT", route(isDryRun: true))
             let replacesAll = self.force || self.replace
             let versions = try await node.versions(
-                root + "/versions" + query(["owner": self.owner, "path": self.path]), areNeeded: !replacesAll)
-            let plan = try versions.map { try self.plan(for: archive, against: $0) }
-            archive.omit(plan?.kept ?? [])
-            let target = route(isDryRun: false, revision: replacesAll ? nil : versions?.revision)
+                root + "/versions" + query(["owner": self.owner, "path": self.path]))
+            let plan = try self.plan(for: archive, against: versions)
+            archive.omit(plan.kept)
+            let target = route(isDryRun: false, revision: replacesAll ? nil : versions.revision)
             let put = try await node.put(archive, to: target, as: Workspaces.Put.self)
             return (put, plan)
         }
-        plan?.lastCopy.save()
-        note(plan?.kept ?? [], "kept the workspace's changes to", hint: "--force replaces them")
+        plan.lastCopy.save()
+        note(plan.kept, "kept the workspace's changes to", hint: "--force replaces them")
         note(
-            plan?.replaced ?? [], "replaced another version of",
+            plan.replaced, "replaced another version of",
             hint: "this directory has never exchanged them")
         try self.output.show(put) {
             printLine(
@@ -172,7 +172,7 @@ struct FilesGetCommand: DataDirectoryCommand {
             try await node.reading(route) { response in
                 // After the archive has been fixed, so that a rewind in between shows as a conflict.
                 let versions = try await node.versions(
-                    self.selection.root + "/versions" + self.selection.parameters(), areNeeded: !self.force)
+                    self.selection.root + "/versions" + self.selection.parameters())
                 do {
                     try FileManager.default.createDirectory(atPath: self.target, withIntermediateDirectories: true)
                 } catch {
@@ -180,7 +180,7 @@ struct FilesGetCommand: DataDirectoryCommand {
                         "cannot create the directory \(self.target)", hint: "name a directory that you may write to")
                 }
                 do {
-                    let comparison = versions.map { Comparison(of: self.target, with: $0) }
+                    let comparison = Comparison(of: self.target, with: versions)
                     var extraction = Extraction(
                         into: try LocalDirectory(at: self.target), replacesAll: self.force, comparison: comparison)
                     try await extraction.add(TarReader(response.next))
@@ -277,8 +277,8 @@ struct FilesDiffCommand: DataDirectoryCommand {
                 "the node cannot make a patch for \(counted(missing.count, "file")): "
                     + missing.joined(separator: ", "),
                 hint:
-                    "a file in a patch has at most \(Patch.fileBytesMax >> 20) MiB, and a node of 0.4.0 makes patches "
-                    + "only for small texts; use 'meshnode files get', or limit the diff with --path")
+                    "a file in a patch has at most \(Patch.fileBytesMax >> 20) MiB; "
+                    + "use 'meshnode files get', or limit the diff with --path")
         }
         try self.output.show(diff) {
             for change in diff.changes { Self.show(change) }
@@ -320,16 +320,8 @@ extension NodeAPI {
         } catch { throw archive.failure.map { CommandFailure("\($0)", hint: "nothing was stored") } ?? error }
     }
 
-    /// Nil if the node is too old to have the route. Call it only for a workspace that the caller may use.
-    fileprivate func versions(_ route: String, areNeeded: Bool) async throws -> WorkspaceVersions? {
-        do { return try await self.decoded(WorkspaceVersions.self, route, timeout: .seconds(120)).value } catch let
-            failure as CommandFailure where failure.code == .notFound
-        {
-            guard areNeeded else { return nil }
-            throw CommandFailure(
-                "the node cannot compare the files: \(failure.message)",
-                hint: "upgrade the node, or add --force to replace the files without comparing them")
-        }
+    fileprivate func versions(_ route: String) async throws -> WorkspaceVersions {
+        try await self.decoded(WorkspaceVersions.self, route, timeout: .seconds(120)).value
     }
 }
 

@@ -54,7 +54,7 @@ struct RunsShowCommand: DataDirectoryCommand {
             wanted += child.steps.compactMap(\.child)
         }
         var details: [StepDetail] = []
-        // An older node has none, nor a caller that may only answer questions.
+        // A caller that may only answer questions gets none.
         if self.output.isText, !run.steps.isEmpty {
             try? await node.readSteps(of: run.id, in: run.page) { bytes in
                 details += try node.decode(StepList.self, from: bytes).steps

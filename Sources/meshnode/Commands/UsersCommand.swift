@@ -37,7 +37,7 @@ struct UsersEraseCommand: DataDirectoryCommand {
         let runs = counted(erasure.runs, "run", "runs")
         let sessions = counted(erasure.sessions, "session", "sessions")
         let summary =
-            erasure.found == false
+            !erasure.found
             ? "Found no data of '\(erasure.user)', so nothing was erased. Check the name and --owner."
             : "Erased \(runs) and \(sessions) of '\(erasure.user)'\(memory)."
         return [summary]

@@ -27,8 +27,7 @@ struct WorkersListCommand: DataDirectoryCommand {
                 versions = answer.value
                 members["versions"] = try JSON.decode([String: RawJSON].self, from: answer.bytes)["versions"]
             } catch let failure as CommandFailure {
-                // An older node has no such route.
-                if failure.status != .notFound { warn("the versions are missing: \(failure.message)") }
+                warn("the versions are missing: \(failure.message)")
             }
             try self.output.show(members) {
                 printLine(list.text + (versions.versions.isEmpty ? "" : "\n\n" + versions.text))

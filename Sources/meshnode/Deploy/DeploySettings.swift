@@ -13,7 +13,7 @@ struct DeploySettings {
     private(set) var worker: JSONObject = [:]
     private(set) var include: [GitPattern] = []
     private(set) var exclude: [GitPattern] = []
-    /// The names of variables. Nil instead of an empty list, since older nodes refuse these fields.
+    /// The names of variables. An empty list is nil, since these fields are a part of the version's digest.
     private(set) var secret: [String]?
     private(set) var plain: [String]?
 
