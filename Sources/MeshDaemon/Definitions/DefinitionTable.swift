@@ -47,9 +47,7 @@ struct DefinitionTable: Sendable {
         {
             return try await self.update(key, as: definition)
         }
-        guard let team = AuditLog.caller?.namespace, self.runtime.supports(.checkedNames) else {
-            return try await self.runtime.apply(definitions)
-        }
+        guard let team = AuditLog.caller?.namespace else { return try await self.runtime.apply(definitions) }
         var backoff = PollBackoff(for: .seconds(20))
         while true {
             let seen = self.runtime.allDefinitions.digest(around: definitions)

@@ -32,12 +32,7 @@ struct FunctionContracts: Sendable {
     func check(_ contracts: [ActorDefinition]) async throws -> [ActorDefinition] {
         var schedules: [ActorDefinition] = []
         for contract in contracts {
-            if contract.json?["rate"] ?? contract.json?["concurrency_key"] != nil {
-                try await self.runtime.awaitSupport(of: .flowControl)
-            }
-            try await self.runtime.awaitSupport(of: [contract])
             guard let spec = contract.json, spec["schedule"] ?? spec["channels"] != nil else { continue }
-            try await self.runtime.awaitSupport(of: .triggers)
             let name = ActorDefinition.name(inKey: contract.name)
             do {
                 try ChannelInbox.check(function: contract)

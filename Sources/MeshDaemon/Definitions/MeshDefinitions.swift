@@ -35,7 +35,6 @@ struct MeshDefinitions: Sendable {
 
     func apply(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
         try self.contracts.refuseDeclared(definitions.map(\.name))
-        try await self.runtime.awaitSupport(of: definitions)
         let definitions = self.keepingOrigins(definitions)
         var warnings = try await self.check(definitions)
         let seen = self.runtime.definitionSnapshot
@@ -63,7 +62,6 @@ struct MeshDefinitions: Sendable {
 
     func preview(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
         try self.contracts.refuseDeclared(definitions.map(\.name))
-        try await self.runtime.awaitSupport(of: definitions)
         let definitions = self.keepingOrigins(definitions)
         let warnings = try await self.check(definitions, isPreview: true)
         try Namespaces(self.runtime).checkHasRoom(for: definitions)

@@ -154,8 +154,7 @@ struct PeerChecks {
                 datagrams of \(bytes) bytes do not arrive intact \(way), but small ones do: the path MTU is \
                 below \(bytes + 48)
                 """,
-                fix: "raise the MTU of the tunnel or VPN between them to \(bytes + 48) or more"
-                    + (peer.version == self.own.version ? "" : ", and finish the upgrade, since 0.4 needs 1448"))
+                fix: "raise the MTU of the tunnel or VPN between them to \(bytes + 48) or more")
         }
         guard findings.isEmpty, !passing.isEmpty else { return findings }
         return [

@@ -50,13 +50,7 @@ struct ProjectService: ProjectControl {
     }
 
     func stage(_ source: ProjectSource, of name: String) async throws -> ProjectSwitch {
-        try await self.runtime.awaitSupport(of: .deploys)
-        if source.secret != nil || source.plain != nil { try self.runtime.require(.markedVariables) }
-        if source.needsWorkspace == true, !self.runtime.supports(.packageSources) {
-            throw MeshError(
-                .conflict, "a member of a uv workspace needs every node at this release",
-                hint: "finish the upgrade; 'meshnode members' shows the versions")
-        }
+        try await self.runtime.awaitMesh()
         guard source.workers.count <= ReleaseID.workersMax else {
             throw MeshError(
                 .tooLarge, "a project has at most \(ReleaseID.workersMax) workers",
@@ -69,7 +63,7 @@ struct ProjectService: ProjectControl {
         let programs = try ReleaseDefinitions(read, of: before.release("")).programs
         var plan = ReleasePlan(source: source, programs: programs.compactMap(\.command.first))
         plan.source.variables = nil
-        if self.runtime.supports(.packageSources) { plan.obeysSources = true }
+        plan.obeysSources = true
         if !variables.isEmpty { plan.sealed = try await Encryption.seal(variables, in: self.runtime) }
         let fresh = Project.Version(name: plan.version, workers: source.workers.count)
         try await self.change(name) { project in

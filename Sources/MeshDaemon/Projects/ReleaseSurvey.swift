@@ -26,9 +26,9 @@ struct ReleaseSurvey: MeshService {
         var hellos: [WorkerHello]
         var lacking: [String]
         var installation: ReleaseInstaller.Status?
-        /// Of its installers. Nil from 0.5.0.
+        /// The notes of its installers.
         var notes: [String]?
-        /// The file with the version's Python dependencies, if that node has it. Nil from 0.5.0.
+        /// The file with the version's Python dependencies, if that node has it.
         var pythonList: String?
     }
 

@@ -36,7 +36,7 @@ extension ProjectService {
 
     /// This node may only be behind, or the answer to the switch may have been lost.
     private func outcome(ofMissed change: ProjectSwitch, of name: String) async throws -> SwitchProgress {
-        try await self.runtime.awaitSupport(of: .deploys)
+        try await self.runtime.awaitMesh()
         let project = try await self.change(name) { project in
             if project.serial != change.serial { project[change.version]?.stagedUntil = nil }
         }
@@ -88,11 +88,6 @@ private struct Rollout {
         var warnings = progress.warnings + question.warnings(from: answers)
         for program in files.programs where try await !DeployedPrograms.prepared(program).isInstalled {
             warnings.append("'\(program.command[0])' is no program of the project or of this node")
-        }
-        if self.plan.obeysSources != true, !self.change.isRollback, !hellos.isEmpty || !files.programs.isEmpty {
-            warnings.append(
-                "a member runs an older meshnode, so the nodes may ignore the project's lock and indexes; "
-                    + "finish the upgrade, and deploy again")
         }
         progress = try await self.commit(files.all, self.contracts(of: hellos, as: caller), of: hellos)
         progress.warnings += warnings + (await self.warningsOfPlainRuns(hellos))
@@ -207,9 +202,10 @@ private struct Rollout {
         try self.checkIsFree(own)
         let warnings = try await self.definitions.check(own)
         var manifest = ReleaseManifest(keys: own.map(\.name), agents: [:])
-        for agent in (files + contracts).filter(\.isAgent) where PlantedBug.current != .currentCallees {
+        for agent in (files + contracts).filter(\.isAgent) {
             manifest.agents[ActorDefinition.name(inKey: agent.name)] = StoredAgent(agent)
         }
+        if planted(.currentCallees) { manifest.agents = [:] }
         try await self.service.store.put(JSON.encode(manifest), as: .manifest, of: self.release)
 
         var project = self.project

@@ -64,7 +64,7 @@ final class LogErasure: MeshService {
     func run() async {
         var isFirst = true
         while (try? await Task.sleep(for: isFirst ? .seconds(1) : Self.pollPeriod)) != nil {
-            guard self.engine.mesh.supports(.erasures) else { continue }
+            guard self.engine.mesh.knowsMesh else { continue }
             do {
                 let last = try await self.memory.lastErasure()
                 // The log begins empty, so an erasure before the start does not concern it.

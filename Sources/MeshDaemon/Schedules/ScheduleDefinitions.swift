@@ -25,7 +25,7 @@ struct ScheduleDefinitions: Sendable {
         var warnings = [[String]](repeating: [], count: definitions.count)
         for (index, definition) in definitions.enumerated() {
             guard let plan = ScheduleSpec.plan(of: definition) else { continue }
-            try await self.service.checkUpgraded()
+            try await self.service.engine.checkAvailable()
             guard let run = try ScheduledRun(plan: plan) else { continue }
             let name = ActorDefinition.name(inKey: definition.name)
             do {
@@ -45,7 +45,7 @@ struct ScheduleDefinitions: Sendable {
     func signed(_ definitions: [ActorDefinition]) -> [ActorDefinition] {
         definitions.map { definition in
             guard let plan = ScheduleSpec.plan(of: definition),
-                case let signed = ScheduledRun.plan(plan, appliedBy: AuditLog.caller, in: self.service.engine),
+                case let signed = ScheduledRun.plan(plan, appliedBy: AuditLog.caller),
                 signed[ScheduleStart.payerField] != nil
             else { return definition }
             var definition = definition
@@ -77,11 +77,7 @@ struct ScheduleDefinitions: Sendable {
             for pause in [Duration.zero, .seconds(10)] {
                 var next = pause
                 while (try? await Task.sleep(for: next)) != nil {
-                    if self.runtime.meshVersion >= MeshVersion.sixthRunFormat,
-                        (try? await self.service.followClock()) != nil
-                    {
-                        break
-                    }
+                    if (try? await self.service.followClock()) != nil { break }
                     next = min(next + Self.period, .seconds(60))
                 }
             }

@@ -176,12 +176,6 @@ struct APIKey: Codable, Sendable {
         return ((self.earlier ?? []) + [[self.owner ?? self.name, namespace]]).suffix(Self.earlierMax)
     }
 
-    /// An older member would ignore these fields, and so give the key more than it should have.
-    var needsUpgrade: Bool {
-        self.owner != nil || self.namespace != nil || self.role == .approver || self.meshRequestsPerMinute != nil
-            || self.userTokensPerDay != nil
-    }
-
     var status: APIKeyView.Status {
         self.revoked != nil ? .revoked : wallClock() < self.expires ?? .max ? .active : .expired
     }

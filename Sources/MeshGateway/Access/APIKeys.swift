@@ -52,9 +52,6 @@ public struct APIKeys: Sendable {
             tokensPerDay: request.tokensPerDay, userTokensPerDay: request.userTokensPerDay, created: now,
             expires: request.expiresInSeconds.map { now + UInt64($0) * 1_000 }, hash: Self.hash(secret),
             earlier: request.replace == true ? existing?.earlier : existing?.nextEarlier)
-        if key.needsUpgrade {
-            try await self.namespaces.mesh.awaitSupport(of: .keyOptions)
-        }
         try await self.store(key)
         var view = key.view
         view.key = secret
@@ -63,7 +60,7 @@ public struct APIKeys: Sendable {
 
     /// Changes its limits, and keeps its secret and its open connections.
     func update(_ name: String, with request: RoutedRequest) async throws -> APIKeyView {
-        try await self.mesh.awaitSupport(of: .keyUpdates)
+        try await self.mesh.awaitMesh()
         var key = try self.find(name)
         guard key.status == .active else {
             throw MeshError(.conflict, "the API key '\(name)' is \(key.status.rawValue)", hint: "create a new one")

@@ -24,7 +24,6 @@ public struct AccessRoutes: RouteGroup {
         routes.add(
             .post, "/v1/tokens", label: "tokens", teams: .scoped, access: .invoke, options: .body, on: self.engine
         ) {
-            try await self.engine.mesh.awaitSupport(of: .browsers)
             let token = try BrowserToken($0, for: $0.agents(self.engine))
             let text = try await token.sealed(in: self.engine.mesh)
             return .json(["token": text, "expires": wallTime(token.expires)], headers: [.cacheControl: "no-store"])

@@ -88,7 +88,7 @@ struct Authenticator: Sendable {
                 let credential = try await jwt.credential(
                     for: offered, choosing: request.headers[.namespace], in: self.policy.namespaces?.mesh)
                 if ([credential.caller] + credential.added).contains(where: { $0.namespace != nil }) {
-                    try await self.policy.namespaces?.mesh.awaitSupport(of: .namespaces)
+                    try await self.policy.namespaces?.mesh.awaitMesh()
                 }
                 return credential
             }

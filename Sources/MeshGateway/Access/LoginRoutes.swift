@@ -88,13 +88,13 @@ final class LoginRoutes: RouteGroup {
                 mesh: request.policy.namespaces?.mesh))
     }
 
-    /// What follows the token, if the identity provider has its groups only at UserInfo. Older members cannot read it.
+    /// What follows the token, if the identity provider has its groups only at UserInfo.
     private static func groups(of jwt: String, accessToken: String?, _ step: Step) async throws -> String {
         guard let mesh = step.mesh, let claims = try? await step.jwt.claims(of: jwt),
             let groups = try await UserInfo(
                 for: jwt, claims: claims, accessToken: accessToken, mapping: step.jwt.mapping, at: step.issuer)
         else { return "" }
-        try await mesh.awaitSupport(of: .browsers)
+        try await mesh.awaitMesh()
         return try await "~" + groups.sealed(in: mesh)
     }
 

@@ -24,8 +24,8 @@ struct Origins: Sendable {
             hint: "start the node with --cors-origin and that origin")
     }
 
-    /// The first release ignored `Origin`, and its only credential was the admin token. A page cannot send that token to
-    /// another origin without a preflight request, which is checked. MCP requires the check of every request.
+    /// Whether a request with the admin token may have any `Origin`. A page cannot send that token to another origin
+    /// without a preflight request, which is checked. MCP requires the check of every request.
     private func isExempt(_ request: Request) -> Bool {
         guard let token = self.authenticator.token, request.uri.path.split(separator: "/").first != "mcp",
             let header = request.headers[.authorization], let offered = BearerToken.offered(in: header)

@@ -72,7 +72,7 @@ package struct SecretRoutes: RouteGroup {
         let namespace = try await request.storeNamespace()
         var secret = StoredSecret(
             name: name, namespace: namespace, hosts: hosts ?? self.mesh.storedSecret(name, in: namespace)?.hosts ?? [])
-        try await self.mesh.awaitSupport(of: .secrets)
+        try await self.mesh.awaitMesh()
         secret.sealed = try await Encryption.seal(secret.contents(value), in: self.mesh)
         let isNamed = namespace != request.caller.namespace
         return try await self.store(

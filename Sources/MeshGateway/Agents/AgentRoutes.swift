@@ -130,7 +130,7 @@ public struct AgentRoutes: RouteGroup {
 }
 
 extension Routes {
-    /// Adds a route that answers 503 until every member can run agents.
+    /// Adds a route that answers 503 until this node has joined its mesh.
     package mutating func add(
         _ method: HTTPRequest.Method, _ path: String, label: String, teams: Route.Teams = .closed,
         access: Route.Access = .admin,

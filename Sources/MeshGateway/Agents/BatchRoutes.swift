@@ -44,7 +44,6 @@ public struct BatchRoutes: RouteGroup {
     /// The body is JSON Lines: the options, and then the rows.
     private func start(_ request: RoutedRequest) async throws -> Response {
         let service = request.agents(self.engine)
-        try self.engine.mesh.require(.batches)
         var splitter = LineSplitter()
         var rest = ArraySlice<UInt8>()
         var line = request

@@ -31,7 +31,7 @@ package struct ProjectSource: Codable, Sendable {
     /// The names of variables that are secrets, and of those that are not, whatever they look like.
     package var secret: [String]?
     package var plain: [String]?
-    /// An installer that does not read the archive's uv workspace could install another package than it names.
+    /// Whether the archive's uv workspace names a source of its packages. It is a part of the version's digest.
     package var needsWorkspace: Bool?
 
     package init(code: String, files: [DefinitionFiles.File]) {

@@ -23,7 +23,6 @@ public struct QueueRoutes: RouteGroup {
                 let name = $0["name"]
                 _ = try $0.fields([], example: "{}")
                 _ = try service.agent(name)
-                try await self.engine.mesh.awaitSupport(of: .queuePauses)
                 try await self.change(name, isPaused)
                 return .json(try service.agent(name))
             }

@@ -65,6 +65,6 @@ public struct BaseRoutes: RouteGroup {
     }
 
     private func bases(_ request: RoutedRequest) async throws -> Bases {
-        try await Bases(of: request["name"], for: request.owned(self.engine), mark: self.mark)
+        try Bases(of: request["name"], for: request.owned(self.engine), mark: self.mark)
     }
 }

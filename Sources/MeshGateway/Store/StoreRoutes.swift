@@ -135,7 +135,7 @@ extension RoutedRequest {
             throw AccessError(.forbidden, "a caller in the namespace \(own) may not name another")
         }
         try Namespaces.check(name: named)
-        try await self.policy.namespaces?.mesh.awaitSupport(of: .namespaces)
+        try await self.policy.namespaces?.mesh.awaitMesh()
         return named
     }
 }

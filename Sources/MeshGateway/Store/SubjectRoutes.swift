@@ -55,7 +55,7 @@ public struct SubjectRoutes: RouteGroup {
         let errors = "mesh.errors."
         guard subject.hasPrefix(errors), let namespaces = request.policy.namespaces,
             let home = namespaces.namespace(of: AgentCatalog.key(of: String(subject.dropFirst(errors.count)))),
-            namespace ?? home == home, namespaces.mesh.supports(.namespaces)
+            namespace ?? home == home
         else { return [namespace] }
         return [home, nil]
     }

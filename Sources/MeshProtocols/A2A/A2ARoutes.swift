@@ -31,7 +31,7 @@ package struct A2ARoutes: RouteGroup {
     ]
 
     private let engine: Engine
-    /// Whether A2A's usage also has the names of 0.2.0, which its conformance kit refuses.
+    /// Whether A2A's usage also has its names in snake case, which its conformance kit refuses.
     private let hasSnakeCase: Bool
 
     package init(_ engine: Engine, hasSnakeCase: Bool) { (self.engine, self.hasSnakeCase) = (engine, hasSnakeCase) }

@@ -29,7 +29,7 @@ struct A2ATask: Sendable {
     @Boxed var run: RunView
     /// Those of that run's tools, once they are loaded.
     private(set) var files: [OutputFile] = []
-    /// Whether its usage also has the names of 0.2.0.
+    /// Whether its usage also has its names in snake case.
     let hasSnakeCase: Bool
 
     var id: String { self.turns[0].start.id }

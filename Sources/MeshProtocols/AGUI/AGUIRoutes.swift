@@ -44,9 +44,7 @@ package struct AGUIRoutes: RouteGroup {
             (part, isRepeat) = try await Self.resume(answers, call)
         } else {
             let conversation = try Self.conversation(in: messages)
-            if service.engine.mesh.supports(.tags), conversation.count(where: { $0.role == .user }) > 1 {
-                call.client.hasHistory = true
-            }
+            if conversation.count(where: { $0.role == .user }) > 1 { call.client.hasHistory = true }
             try await call.read(instructions + conversation)
             call.start.id = id
             isRepeat = try await service.questions.run(id, continuedBy: call.start) != nil

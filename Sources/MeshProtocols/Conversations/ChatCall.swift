@@ -36,7 +36,7 @@ struct ChatCall: Sendable {
         guard self.agent.kind == AgentDefinitions.kind else {
             return "\(self.agent.name) is a \(self.agent.kind), and only a kind: Agent can obey it"
         }
-        return self.service.engine.mesh.supports(.tags) ? nil : "it needs every member at this release"
+        return nil
     }
 
     /// A structured output may be repaired or cut out of the model's text, so it is sent only at the end.
@@ -93,9 +93,7 @@ struct ChatCall: Sendable {
         if self.clientObstacle != nil {
             earlier = earlier.filter { $0.role != .tool }.map { ChatMessage($0.role, $0.content, files: $0.files) }
             // A function's history is then this conversation.
-            if self.service.engine.mesh.supports(.tags), earlier.contains(where: { $0.role == .user }) {
-                self.client.hasHistory = true
-            }
+            if earlier.contains(where: { $0.role == .user }) { self.client.hasHistory = true }
         }
         self.client.turnCount = turn.paired.count
         let supplied = SuppliedConversation((system + earlier).paired + turn.paired)

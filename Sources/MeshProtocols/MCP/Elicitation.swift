@@ -52,10 +52,7 @@ struct Elicitation {
             return .malformed(
                 "the answer is malformed: it needs 'action' as accept, decline or cancel, and an object as 'content'")
         }
-        // A client may have been shown the form for JSON by an earlier release.
-        if let fields = self.fields, fields[Self.field] != nil || content.object?.keys != [Self.field] {
-            return .answer(content)
-        }
+        if self.fields != nil { return .answer(content) }
         guard let value = content[Self.field] ?? (self.question.schema.namesType("null") ? .null : nil) else {
             return .malformed("the answer is malformed: its 'content' lacks '\(Self.field)'")
         }

@@ -58,7 +58,7 @@ struct MCPStatelessCall: Sendable {
 
     /// The state only refers to a run. The service checks who owns that, and the digest ties it to this call.
     ///
-    /// - Parameter round: makes the state differ for each question; empty in that of an earlier release.
+    /// - Parameter round: makes the state differ for each question.
     private func state(of run: String, round: String) -> String {
         let caller = self.service.caller.id ?? ""
         let start = self.call.start

@@ -53,11 +53,7 @@ struct MCPTool: Sendable {
 
     /// Nil if a wrapped input is missing.
     func input(from arguments: JSONValue) -> JSONValue? {
-        // Callers of an earlier release wrap the payload of an Asya actor.
-        if self.agent.isAsyaActor, arguments.object?.count == 1, let payload = arguments["input"]?.object {
-            return .object(payload)
-        }
-        return self.wrapsInput ? arguments["input"] ?? (self.needsInput ? nil : .null) : arguments
+        self.wrapsInput ? arguments["input"] ?? (self.needsInput ? nil : .null) : arguments
     }
 
     /// The result for a run that has ended, with the images that its tools have returned.

@@ -36,7 +36,7 @@ struct AgentCompletion: Sendable {
         try call.read(format: parameters.take("response_format"), named: "response_format", &parameters)
         let list = try parameters.take("messages")?.array ?? []
         // Clients that send every message also use a session in the body, to group their requests.
-        if call.start.session != nil, request.headers[.sessionName] == nil, service.engine.mesh.supports(.tags),
+        if call.start.session != nil, request.headers[.sessionName] == nil,
             list.count(where: { $0["role"] == "user" }) > 1
         {
             call.client.hasHistory = true

@@ -53,9 +53,7 @@ struct ResponseRequest: Sendable {
         try await self.call.read(output + input, after: [ChatMessage(.system, instructions)] + stored)
         self.settings.streams = self.isStreamed && self.call.hasTextOutput
         self.settings.isShaped = self.call.shapesModelRequest
-        var kept = self.settings
-        if !service.engine.mesh.supports(.clientConversations) { (kept.addedTools, kept.isServed) = (nil, nil) }
-        self.call.start.variables[AgentResponse.Settings.variable] = JSONValue(encoding: kept)
+        self.call.start.variables[AgentResponse.Settings.variable] = JSONValue(encoding: self.settings)
         self.headers = parameters.headers
     }
 
@@ -86,7 +84,7 @@ struct ResponseRequest: Sendable {
             $0.string.flatMap(ClientRequest.Truncation.init(rawValue:))
         }
         guard self.settings.isServed == true || asked == .disabled else { return }
-        guard self.call.clientObstacle == nil, self.call.service.engine.mesh.supports(.clientConversations) else {
+        guard self.call.clientObstacle == nil else {
             if asked == .disabled { parameters.passOver("truncation") }
             return
         }

@@ -153,7 +153,7 @@ class SharedFiles(AgentCase):
         client = {"name": "test", "version": "1"}
         opened = self.rpc("/mcp", "initialize", protocolVersion="2025-06-18", capabilities={}, clientInfo=client)
         session = {"Mcp-Session-Id": opened.headers["Mcp-Session-Id"]}
-        for arguments, payload in [({"size": 2},) * 2, ({"input": "text"},) * 2, ({"input": {"a": 1}}, {"a": 1})]:
+        for arguments, payload in [({"size": 2},) * 2, ({"input": "text"},) * 2, ({"input": {"a": 1}},) * 2]:
             result = self.rpc("/mcp", "tools/call", session, name="echo", arguments=arguments).json["result"]
             self.assertEqual(result["structuredContent"]["payload"], payload)
 

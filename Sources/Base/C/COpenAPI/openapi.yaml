@@ -826,7 +826,7 @@ paths:
                       properties:
                         {kind: {enum: [runs, sessions, memory, documents, state]}, namespace: {type: [string, 'null']},
                          name: {type: [string, 'null'], description: An agent or a RAG pipeline.}, count: {type: integer}, bytes: {type: integer}}
-                  unmeasured: {type: integer, description: 'The runs and sessions that are in no row: those of 0.3.0, and small ones that are still open.'}
+                  unmeasured: {type: integer, description: 'The runs and sessions that are in no row: those whose record has no size, and small ones that are still open.'}
         default: *error
   /v1/users/{user}:
     parameters: [{name: user, in: path, required: true, schema: {type: string}}]

@@ -43,7 +43,7 @@ function listPage({ name, query, caller, signal }) {
       sessions.length ? table(columns(caller), sessions, ({ agent, session, owner }) => JSON.stringify([agent, session, owner]))
         : isFiltered ? empty("search", "No sessions match", next ? "Older ones may match. Continue with the next page." : "Change or clear the filters.")
           : empty("sessions", "No sessions yet", "A session keeps a conversation. Chat with an agent on its page, or in a terminal.", "meshnode chat AGENT"),
-      // A session of an earlier release is not listed until its next message.
+      // A stored session without an entry in the index is not listed until its next message.
       !sessions.length && filter.agent && filter.q && h("footer.small",
         h("a", { href: withQuery(url`#/sessions/${filter.agent}/${filter.q}`, { owner: filter.owner }) }, "Open the session of exactly this name")),
       (next || after) && h("footer.row.end",
