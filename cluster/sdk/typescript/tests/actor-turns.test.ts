@@ -56,7 +56,7 @@ function activate(definition: object = account, stored: object = {}, newer: stri
   const [frames, logged] = [[] as Frame[], [] as string[]];
   const send = (frame: Frame) => void frames.push(JSON.parse(JSON.stringify(frame)));
   const log = (line: string) => void logged.push(line);
-  const link = { features: [], isDraining: false, send, log, flush() {}, backlog: () => undefined };
+  const link = { isDraining: false, send, log, flush() {}, backlog: () => undefined };
   const frame = { id: 7, actor: "accounts", path: "/accounts/a%2F%C3%A9", newer_versions: newer };
   const activation = new Activation(link, frame, definition as ActorDefinition, () => {});
   let state: object | undefined = stored;

@@ -18,7 +18,6 @@ type Options = { copied?: string[]; recordSteps?: boolean; retries?: boolean };
 function play(body: (ctx: Context) => unknown, { copied = [], recordSteps = true, retries = true }: Options = {}) {
   const sent: Sent[] = [];
   const link = {
-    features: ["chat", "search"],
     isDraining: false,
     send: (frame: Fields) => void sent.push(JSON.parse(JSON.stringify(frame))),
     flush: () => {},
@@ -26,7 +25,7 @@ function play(body: (ctx: Context) => unknown, { copied = [], recordSteps = true
     log: () => {},
   };
   const order = { ended: copied, optional: [], open: [], seen: 0, copied: copied.length, exact: true };
-  const run = { id: 1, agent: "case", run: "b", attempt: 1, order, diagnostics: true, conversation: true, retries };
+  const run = { id: 1, agent: "case", run: "b", attempt: 1, order, diagnostics: true, retries };
   const definition = agent({ name: "case", recordSteps, run: (_, ctx) => body(ctx) }) as unknown as Definition;
   const execution = new Execution(link, { ...run, type: "run", key: "" }, definition, () => {});
   const tell = (type: string, key: string, fields?: Fields) => execution.receive({ type, key, ...fields });
@@ -206,7 +205,7 @@ test("a refused answer names the step of the model", async () => {
 });
 
 for (const retries of [true, false]) {
-  test(`copies behind a held step are given up, and later ${retries ? "withdrawn" : "stall on an older node"}`, async () => {
+  test(`copies behind a held step are given up, and later ${retries ? "withdrawn" : "stall in a retry that matches steps by position"}`, async () => {
     const copied = Array.from({ length: 100 }, (_, index) => `mail#${index}`);
     const body = async (ctx: Context) => {
       await ctx.step("pay", ignore);

@@ -408,3 +408,18 @@ describe("a worker", { concurrency: true }, () => {
     assert.equal(await client.call(lonely, null), null);
   });
 });
+
+test("a worker connects twice before it gives up on a node without the features of 0.7.0", async () => {
+  const connect = (unfit: number) => {
+    const admits = ({ type, features }: Record<string, unknown>) => {
+      if (type === "welcome" && unfit-- > 0) (features as string[]).length = 0;
+      return true;
+    };
+    const options = { url: node.url, token: node.token, log() {} };
+    return new Worker([agent({ name: "picky", run: () => 1 })], options, (send) => ({ send, admits }));
+  };
+  const patient = connect(1);
+  await patient.ready;
+  await patient.close();
+  await assert.rejects(connect(2).ready, { code: "unsupported", message: "this SDK needs meshnode 0.7.0 or later" });
+});

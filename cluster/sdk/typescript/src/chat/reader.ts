@@ -1,7 +1,6 @@
 import { firstTry } from "../client/chunks.ts";
 import type { Run } from "../client/run.ts";
 import type { Question, RunInfo, ServedCall, StepDetail, StepInfo } from "../client/types.ts";
-import { LegacyCalls } from "./legacy-calls.ts";
 import type { MessageWriter } from "./writer.ts";
 
 /** Reads a run from its start, and tells a writer what happens in it. */
@@ -11,7 +10,6 @@ export class RunReader {
   readonly #options: { signal: AbortSignal; timeoutMs: number };
   /** The id of the call that each step serves, by the step's key. */
   readonly #calls = new Map<string, string>();
-  readonly #legacy = new LegacyCalls();
   /** The calls whose approval has ended with an answer that the page may not see, and that have not begun. */
   readonly #undecided = new Set<string>();
   readonly #details = new Map<string, StepDetail>();
@@ -88,8 +86,7 @@ export class RunReader {
   }
 
   /** Notes the call that a step serves. Returns its id if the step's outcome is the call's result. */
-  #link({ key, kind, name, call: named }: StepInfo): string | undefined {
-    const served = named ?? this.#legacy.of(key);
+  #link({ key, kind, name, call: served }: StepInfo): string | undefined {
     // A tool that no model's step of the node has asked for is a framework's, and stands for its own call.
     const own = served && !served.part ? this.#idOfCall(served) : kind === "tool" ? this.#idOf(key) : undefined;
     const id = own ?? (served ? this.#idOfCall(served) : this.#callAbove(key));
@@ -137,7 +134,6 @@ export class RunReader {
     const reply = (await this.#detail(model)).output as { tool_calls?: { name: string; arguments: unknown }[] } | null;
     for (const [index, { name, arguments: input }] of (reply?.tool_calls ?? []).entries()) {
       const call = { step: firstTry(model), index };
-      this.#legacy.expect(call, name);
       this.#writer.addCall(this.#idOf(model), this.#idOfCall(call), name, input);
     }
   }

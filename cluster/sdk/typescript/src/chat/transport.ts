@@ -2,7 +2,7 @@ import { Client, type ClientOptions } from "../client/client.ts";
 import { Deadline } from "../client/deadline.ts";
 import type { Session } from "../client/session.ts";
 import type { SessionInfo } from "../client/types.ts";
-import { MeshError } from "../errors.ts";
+import type { MeshError } from "../errors.ts";
 import { checkOptions, text } from "../worker/options.ts";
 import { clockOffset } from "./clock.ts";
 import { FILE_URL, toUIMessages, userMessage } from "./history.ts";
@@ -226,15 +226,7 @@ export class MeshChatTransport {
 
   async #remove(messages: SessionInfo["messages"]): Promise<void> {
     const [first, last] = [messages[0], messages.at(-1)];
-    if (!first || !last) return;
-    try {
-      await this.#session.rewind(first.id, { lastSeen: last.id });
-    } catch (error) {
-      // A node of 0.4.0 refuses the field.
-      const isUnknown = error instanceof MeshError && /only the string 'before'(?!.*last_seen)/.test(error.message);
-      if (!isUnknown) throw error;
-      await this.#session.rewind(first.id);
-    }
+    if (first && last) await this.#session.rewind(first.id, { lastSeen: last.id });
   }
 
   #stream(run: string, ends: (AbortSignal | undefined)[], start: { shown?: UIMessage; isNew?: boolean }) {

@@ -50,7 +50,7 @@ export interface StepInfo {
   usage: Usage;
   child: string | null;
   error: RunError | null;
-  /** Present if the step serves a call of a model. A node of 0.4.0 never sends it. */
+  /** Present if the step serves a call of a model. */
   call?: ServedCall;
   /** Present if the step is a question that has been answered. */
   answer?: { input: unknown; by: string | null; comment: string | null };

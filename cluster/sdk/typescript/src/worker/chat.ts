@@ -122,14 +122,10 @@ export class Chat<Context extends { readonly files: readonly RunFile[] }> {
     checkOptions(options, OPTIONS, "ctx.chat");
     const { system, tools = [], toolsOf, output, history, steer, temperature, parameters } = options;
     const { execution } = scope;
-    execution.require(parameters ? "chat_options" : "chat", "this ctx.chat");
     if (steer && !history) throw new TypeError("steer needs history, since a steering message belongs to the session");
-    const { conversation } = execution.frame;
-    if (steer || toolsOf !== undefined) execution.requireConversation(`ctx.chat with ${steer ? "steer" : "toolsOf"}`);
     if (!Array.isArray(tools) || !tools.every((each) => each?.parameters)) {
       throw new TypeError("tools is a list of what `tool` returns, or of methods such as cart.at(user).add");
     }
-    if (tools.some((each) => each.strict)) execution.requireConversation("a strict tool");
     [this.#context, this.#scope, this.#options] = [context, scope, options];
     this.#tools = new Map(tools.map((each) => [each.name, each]));
     if (this.#tools.size < tools.length) throw new TypeError("two tools have the same name");
@@ -159,9 +155,9 @@ export class Chat<Context extends { readonly files: readonly RunFile[] }> {
       tools: offered(tools),
       tools_of: toolsOf === undefined ? undefined : text(toolsOf, "toolsOf"),
       history: history === true ? 50 : count(history || undefined, "history"),
-      history_blocks: (history === true && conversation) || undefined,
+      history_blocks: history === true || undefined,
       steer: steer ? true : undefined,
-      recall: conversation || undefined,
+      recall: true,
       // A generator's chunks are what it yields.
       stream: !!(options.stream ?? (!output && !execution.definition.contract.streaming)),
       temperature,
@@ -185,7 +181,7 @@ export class Chat<Context extends { readonly files: readonly RunFile[] }> {
       const fields = { ...this.#fields, after, messages: this.#messages.slice(sent) };
       const step = `${key}.model#${round}`;
       const reply = (await execution.wait(this.#scope, "chat", step, fields, signal)).value as Reply;
-      if (execution.frame.conversation) [after, sent] = [step, this.#messages.length];
+      [after, sent] = [step, this.#messages.length];
       const asked = reply.calls?.length ? this.#withUniqueIds(reply.calls) : undefined;
       this.#messages.push({ role: "assistant", content: reply.text, tool_calls: asked, reasoning: reply.reasoning });
       if (asked) {

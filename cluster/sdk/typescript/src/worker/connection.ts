@@ -34,7 +34,7 @@ export interface Service {
 }
 
 export class Connection implements Link {
-  features: readonly string[] = [];
+  isWelcomed = false;
   isDraining = false;
   /** Gets the frames that concern no execution. */
   onFrame: (frame: Fields) => void = () => {};
@@ -125,7 +125,7 @@ export class Connection implements Link {
     this.ending.resolve(new MeshError("connection_failed", `the node at ${this.#name} ${reason}`));
   }
 
-  #receive(frame: RunFrame & { features?: string[]; retry?: boolean }): void {
+  #receive(frame: RunFrame & { retry?: boolean }): void {
     if (this.#tap?.admits({ ...frame }) === false) return;
     const execution = this.#executions.get(frame.id);
     if (execution) {
@@ -140,7 +140,7 @@ export class Connection implements Link {
     } else if (frame.type === "drain") {
       void this.drain(Infinity, "is going away");
     } else if (frame.id === undefined) {
-      if (frame.type === "welcome") this.features = frame.features ?? [];
+      if (frame.type === "welcome") this.isWelcomed = true;
       this.onFrame({ ...frame });
     }
   }

@@ -207,7 +207,6 @@ export class Context {
    */
   search(pipeline: string, query: string, options: SearchOptions = {}): Promise<Passage[]> {
     checkOptions(options, "topK filter signal", "ctx.search");
-    this.#execution.require("search", "ctx.search");
     const { topK, signal } = options;
     const fields = {
       pipeline: text(pipeline, "a pipeline's name"),
@@ -215,7 +214,6 @@ export class Context {
       top_k: count(topK, "topK"),
       filter: filterOf(options.filter),
     };
-    if (fields.filter) this.#execution.requireConversation("ctx.search with a filter");
     const search = async (scope: Scope) => {
       const { value } = await this.#execution.wait(scope, "search", scope.key("search"), fields, signal);
       return (value as Partial<Passage>[]).map((passage) => ({ metadata: {}, ...passage }) as Passage);
@@ -298,8 +296,6 @@ export class Context {
     if (approvers !== undefined && !(Array.isArray(approvers) && approvers.length > 0)) {
       throw new TypeError('approvers are a list of names or patterns, such as ["ops-*"]');
     }
-    if (approvers || excludeOwner) this.#execution.require("approvers", "questions that name who may answer");
-    if (endUser) this.#execution.require("end_user", "questions for the end user");
     const fields = {
       prompt: text(prompt, "a prompt"),
       schema: jsonSchemaOf(schema, "input", "the answer"),
@@ -465,7 +461,6 @@ export class Context {
     const what = waits ? "the call of an actor" : "ctx.tell";
     checkCall(call, what);
     checkOptions(options, waits ? "timeoutMs signal" : "delayMs", what);
-    this.#execution.require("actor_methods", "calls of actors");
     const [fields, { signal }] = [actorFields(call, options, waits), options];
     // Steps are counted by name, so the order of calls with one name matters also if their actors differ.
     return this.#take(`the call of '${fields.name}'`, signal, async (scope) => {

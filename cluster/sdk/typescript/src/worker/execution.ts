@@ -286,15 +286,6 @@ export class Execution implements Host<Scope> {
     return error;
   }
 
-  require(feature: string, what: string): void {
-    if (!this.link.features.includes(feature)) throw tooOld(what);
-  }
-
-  /** For fields that a node of 0.3.0 would ignore. During an upgrade, such a node may execute the run. */
-  requireConversation(what: string): void {
-    if (!this.frame.conversation) throw tooOld(what);
-  }
-
   /** The journal does not fit this code. The node stops the execution once the steps in progress have ended. */
   stall(scope: Scope, key: string, reason: string, at?: Error): void {
     const location = locationIn(at?.stack);
@@ -380,8 +371,4 @@ export async function within(ms: number, promise: Promise<unknown>): Promise<voi
   const { promise: expired, resolve } = Promise.withResolvers<void>();
   const timer = setTimeout(resolve, Math.min(ms, 2 ** 31 - 1));
   await Promise.race([promise, expired]).finally(() => clearTimeout(timer));
-}
-
-function tooOld(what: string): MeshError {
-  return new MeshError("unsupported", `the node is too old for ${what}`, { hint: "upgrade the mesh" });
 }

@@ -58,7 +58,6 @@ export interface RunFrame extends Frame {
   ephemeral?: boolean;
   changed?: boolean;
   diagnostics?: boolean;
-  conversation?: boolean;
   retries?: boolean;
   derives_keys?: boolean;
   earlier?: string[];
@@ -95,7 +94,6 @@ export function lineOf(frame: Fields): string {
 
 /** An execution's way to its node. */
 export interface Link {
-  readonly features: readonly string[];
   readonly isDraining: boolean;
   /** Queues a frame. Those of one turn of the event loop share a message. */
   send(frame: Fields): void;

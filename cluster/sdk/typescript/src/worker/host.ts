@@ -69,8 +69,6 @@ export interface Host<S> {
   end(step: StepTry<S>, fields: Fields): void;
   cancel(key: string): void;
   blame<T>(error: T, key: string): T;
-  require(feature: string, what: string): void;
-  requireConversation(what: string): void;
   stall(scope: S, key: string, reason: string, at?: Error): void;
   warn(message: string, key?: string): void;
   readonly unsent: UnsentCalls;

@@ -11,6 +11,7 @@ import type { Agent } from "./agent.ts";
 import { Connection, type Service, type Tap } from "./connection.ts";
 import type { Definition } from "./definition.ts";
 import { within } from "./execution.ts";
+import type { Fields } from "./frames.ts";
 import { defaultLog, markConsole } from "./log.ts";
 import { checkOptions, count, duration } from "./options.ts";
 import { Socket } from "./socket.ts";
@@ -18,12 +19,6 @@ import { sourceDigest } from "./source.ts";
 
 const WELCOME_SECONDS = 30;
 const SILENCE_SECONDS = 12;
-/** The options of an agent that an older node would ignore, by the feature that they need. */
-const FEATURES = {
-  triggers: ["schedule", "channels"],
-  flow_control: ["rate", "concurrencyKey"],
-  undo_on_failure: ["undoOnFailure"],
-} as const;
 
 /** What `agent` or `actor` returns. */
 export type Served = Agent | AnyActor;
@@ -107,6 +102,8 @@ export class Worker {
   readonly #closing = Promise.withResolvers<void>();
   #isClosing = false;
   #wasWelcomed = false;
+  /** The welcomes in a row that have lacked the feature `actor_methods`. */
+  #unfitWelcomes = 0;
 
   constructor(agents: Iterable<Served>, options?: WorkerOptions);
   /** @internal */
@@ -180,7 +177,7 @@ export class Worker {
     if (this.#isClosing) return await socket.close().then(() => new MeshError("canceled"));
     const connection = new Connection(socket, node.url, this.#service);
     this.#connections.add(connection);
-    connection.onFrame = (frame) => frame.type === "welcome" && this.#greet(connection, String(frame.node));
+    connection.onFrame = (frame) => frame.type === "welcome" && this.#greet(connection, frame);
     const watch = this.#watch(connection, node, nodes);
     socket.closed.then(() => {
       clearInterval(watch);
@@ -189,20 +186,17 @@ export class Worker {
     return await connection.ending.promise;
   }
 
-  #greet(connection: Connection, node: string): void {
+  #greet(connection: Connection, { node, features }: Fields): void {
     const { definitions, actors, log } = this.#service;
-    const needs = Object.entries(FEATURES).map(([feature, names]): [string, string | undefined] => [
-      feature,
-      names.find((name) => [...definitions.values()].some((each) => each[name])),
-    ]);
-    if (actors.size > 0) needs.push(["actor_methods", "actors with methods"]);
-    for (const [feature, used] of needs) {
-      if (!used || connection.features.includes(feature)) continue;
-      connection.ending.reject(
-        new MeshError("unsupported", `the node is too old for ${used}`, { hint: "upgrade the mesh" }),
-      );
-      return void connection.leave("is too old");
+    if (!(Array.isArray(features) && features.includes("actor_methods"))) {
+      // A mesh that has just been created lacks the feature for a moment, so the worker connects once more.
+      if (++this.#unfitWelcomes > 1) {
+        const hint = "upgrade the mesh";
+        connection.ending.reject(new MeshError("unsupported", "this SDK needs meshnode 0.7.0 or later", { hint }));
+      }
+      return void connection.leave("is not ready for this SDK");
     }
+    this.#unfitWelcomes = 0;
     this.#wasWelcomed = true;
     log(`serving ${[...definitions.keys(), ...actors.keys()].join(", ")} through the node ${node}`);
     this.#welcome.resolve();
@@ -215,7 +209,7 @@ export class Worker {
     return setInterval(async () => {
       silent = connection.socket.heard === heard ? silent + 1 : 0;
       heard = connection.socket.heard;
-      if (++ticks === WELCOME_SECONDS && connection.features.length === 0) void connection.leave("has sent no welcome");
+      if (++ticks === WELCOME_SECONDS && !connection.isWelcomed) void connection.leave("has sent no welcome");
       if (others.length === 0) return;
       if (silent >= SILENCE_SECONDS) void connection.leave("has stopped responding");
       if (ticks % 10 !== 0 || (await probe(node)) !== 503) return;
