@@ -157,7 +157,7 @@ export class Run<Output = unknown, Chunk = unknown> {
     const query = { from: options.from, accept_changes: options.acceptChanges ? "true" : undefined };
     const request = { path: withQuery(`${this.#path}/retry`, query) };
     const preview = await this.#transport.json<Partial<RetryPreview>>(request, deadline);
-    // A node may omit an empty list, and one of 0.5.0 lacks the last four.
+    // The API may omit these lists if they are empty.
     const empty = { staying_writes: [], unsettled: [], interrupted: [], replayed_failures: [], failed_once: [] };
     return { ...empty, ...preview } as RetryPreview;
   }

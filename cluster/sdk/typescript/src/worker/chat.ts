@@ -220,7 +220,7 @@ export class Chat<Context extends { readonly files: readonly RunFile[] }> {
    */
   async #execute(calls: KeyedCall[], nextModelKey: string): Promise<void> {
     const { journal } = this.#scope.execution;
-    // An SDK up to 0.4.0 gave this error to the model. The replay of a chat that went on must go on too.
+    // A journal with a further call of the model has given this error to the model, so its replay goes on too.
     const isFatal = ({ error }: CallResult) =>
       error instanceof MeshError && error.code === "secret_unavailable" && !journal.has(nextModelKey);
     let previous: Promise<CallResult> | undefined;

@@ -30,7 +30,7 @@ export class Receivers {
       const fix = "give ctx.receive itself to the race, or abort its `signal`";
       this.#warn(`an earlier ctx.receive of '${name}' may have lost a race, and still takes a signal; ${fix}`);
     }
-    // Version 0.3.0 gave nothing back, and its function may go on to await a loser. So the key says what has happened.
+    // A journal with the plain key has given nothing back here, and its function may go on to await a loser.
     const losers = this.#journal.has(plainKey) ? [] : earlier.filter(({ pending }) => pending.hasLost);
     for (const each of losers) each.giveBack();
     const isOver = (each: Receiver) =>

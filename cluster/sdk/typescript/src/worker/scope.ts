@@ -173,7 +173,9 @@ export class Scope {
     if (signal && !this.isClosed) this.#watch(signal);
     if (this.#awaited.size > 0) {
       this.isConcurrent = true;
-      if (!execution.frame.order?.exact) this.refuse("concurrent steps need a newer node", "upgrade the mesh");
+      if (!execution.frame.order?.exact) {
+        this.refuse("this run's journal has no exact order, which concurrent steps need", "start a new run");
+      }
     }
     const fields = this.#withCause(type, this.#withCall(type, key, given));
     const request: Request = { type, key, fields, scope: this, signal, step, outcome: Promise.withResolvers() };
