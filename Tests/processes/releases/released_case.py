@@ -5,6 +5,7 @@ import lzma
 import tarfile
 from pathlib import Path
 from typing import Any
+from urllib.parse import quote
 
 from api_support import need, send
 from released_support import Clock, Services, differences
@@ -32,15 +33,15 @@ class ReleasedCase(MeshCase):
     def view(self, name: str) -> Any:
         return self.get(f"/v1/runs/{self.runs[name]}")
 
-    def open(self, archive: Path, services: Services | None, *flags: str) -> None:
-        """The archive holds a data directory or a backup."""
+    def open(self, archive: Path, services: Services | None, *flags: str, **variables: str) -> None:
+        """The archive holds a data directory or a backup. The flags and the variables are the node's."""
         if services:
             self.services = services
             self.addCleanup(services.close)
         self.saved = json.loads(lzma.decompress(archive.with_name("runs.json.xz").read_bytes()))
         self.runs = dict(self.saved["runs"])
         self.clock = Clock(self.mesh.folder, self.saved["time"] + 60)
-        environment = self.clock.environment
+        environment = self.clock.environment | variables
         self.node = self.mesh.node("saved", "--http", f"{self.mesh.address}:0", *flags, environment=environment)
         if ".tar" in archive.suffixes:
             with tarfile.open(archive) as files:
@@ -78,6 +79,15 @@ class ReleasedCase(MeshCase):
         for name, output in outputs.items():
             view = self.ended(name)
             self.assertEqual((view["status"], view["error"], view["output"]), ("completed", None, output), name)
+
+    def check_retry_is_refused(self, run: str, step: str | None = None) -> None:
+        """A retry, or a fork from the step, is refused in the preview and in fact, because the run has no table."""
+        path = f"/v1/runs/{run}/retry"
+        preview = send(self.node, "GET", f"{path}?from={quote(step)}" if step else path)
+        for status, answer in preview, send(self.node, "POST", path, {"from": step} if step else {}):
+            self.assertEqual(status, 409, answer)
+            self.assertIn("its steps cannot be recognized", answer["error"]["message"])
+            self.assertIn("start a new run", answer["error"]["hint"])
 
     def check_saved_answers(self) -> None:
         answers = {path: self.get(path) for path in self.saved["answers"]}

@@ -57,6 +57,7 @@ class Conversation:
         self.exchanges: dict[str, Any] = {}
         self.names: dict[str, str] = {}
         self.executions: dict[int, str] = {}
+        self.stopped: set[int] = set()
 
     def note(self, label: str, value: Any) -> None:
         assert label not in self.exchanges, label
@@ -97,8 +98,9 @@ class Conversation:
         return body
 
     def expect(self, label: str, kind: str) -> Frame:
-        """The next frame, which has this type."""
-        frame = self.socket.receive()
+        """The next frame, which has this type. A node may repeat a `stop` while the answer is on its way."""
+        while (frame := self.socket.receive())["type"] == "stop" and frame["id"] in self.stopped:
+            pass
         if frame["type"] != kind:
             raise Failure(f"{label}: the node sent {frame}, not a frame of the type {kind}")
         if kind in ("run", "activate"):
@@ -109,6 +111,8 @@ class Conversation:
         return frame
 
     def tell(self, execution: Frame, kind: str, /, **fields: Any) -> None:
+        if kind == "stopped":
+            self.stopped.add(execution["id"])
         self.socket.send({"type": kind, "id": execution["id"], **fields})
 
     def ask(self, label: str, execution: Frame, kind: str, answer: str, /, **fields: Any) -> Frame:

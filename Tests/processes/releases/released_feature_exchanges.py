@@ -1,4 +1,4 @@
-"""A fixed conversation about the features of 0.2.0. released_exchanges.py has the one that 0.1 can hold too."""
+"""A fixed conversation about signals, retries, undo, versions, models and administration."""
 
 import base64
 import contextlib
@@ -11,7 +11,7 @@ from released_support import Services
 from support import PATIENCE, Node
 
 AGENTS = [{"name": "job", "version": "1", "source": "one", "on_new_version": "replay", "hold_slot": False}]
-HELLO = {"type": "hello", "protocol": 1, "instance": "golden", "slots": 8, "agents": AGENTS}
+HELLO = {"type": "hello", "protocol": 1, "instance": "golden", "slots": 8, "features": ["retries"], "agents": AGENTS}
 BOOK = {"key": "book#0", "kind": "step", "name": "book", "digest": "a.b", "once": True}
 PAY = {"key": "pay#0", "kind": "step", "name": "pay", "once": True}
 RECEIVE = {"key": "receive#0", "name": "go"}
