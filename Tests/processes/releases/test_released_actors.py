@@ -7,7 +7,7 @@ import shutil
 import unittest
 
 from api_support import need
-from fixture_workers import FIXTURES, effects, released_sdk, start_plans
+from fixture_workers import FIXTURES, LAST_RELEASE, effects, released_sdk, start_plans
 from released_case import HOUR, NEW, OLD, ReleasedCase
 from serving_support import FOLDER
 
@@ -60,8 +60,8 @@ class ReleasedActors(ReleasedCase):
         self.check_timers()
         self.assertCountEqual(effects(self.mesh), ["failed.ship", "listening.ship", "sleeping.ship"])
 
-    def test_a_killed_node_of_0af5cc3_with_its_sdk(self) -> None:
-        self.check_archive("killed.tar.xz", released_sdk(self.mesh, RELEASE))
+    def test_a_killed_node_of_0af5cc3_with_the_last_releases_sdk(self) -> None:
+        self.check_archive("killed.tar.xz", released_sdk(self.mesh, LAST_RELEASE))
 
     def test_a_stopped_node_of_0af5cc3_with_this_sdk(self) -> None:
         self.check_archive("stopped.tar.xz", {})

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from call_conversation import Conversation
 from call_table import AGENTS
-from fixture_workers import FIXTURES
+from fixture_workers import FIXTURES, LAST_RELEASE
 from released_calls import CASES, CallServices
 from released_case import ReleasedCase
 from scripted import is_summary
@@ -41,15 +41,13 @@ class ReleasedCalls(ReleasedCase):
 
     def check_failed(self, talk: Conversation) -> None:
         talk.check_steps(talk.view())
-        talk.check_steps(talk.retry())
-        talk.check_next_turn([talk.results()], "Done.")
+        self.check_retry_is_refused(talk.run)
         talk.check_effects(0)
 
     def check_canceled(self, talk: Conversation) -> None:
         talk.check_steps(talk.view(), is_stopped=True)
-        talk.check_steps(talk.retry())
-        talk.check_next_turn([talk.results("retried")], "Done.")
-        talk.check_effects(talk.kind.effects[2] - talk.kind.effects[1])
+        self.check_retry_is_refused(talk.run)
+        talk.check_effects(0)
 
     def check_asking(self, talk: Conversation) -> None:
         talk.check_steps(talk.finish("completed"))
@@ -93,8 +91,8 @@ class ReleasedCalls(ReleasedCase):
         with self.subTest("typescript"):
             self.check_typescript(sdks)
 
-    def test_a_killed_node_of_daa9d75_with_its_sdks(self) -> None:
-        self.check_archive("killed.tar.xz", RELEASE)
+    def test_a_killed_node_of_daa9d75_with_the_last_releases_sdks(self) -> None:
+        self.check_archive("killed.tar.xz", LAST_RELEASE)
 
     def test_a_stopped_node_of_daa9d75_with_these_sdks(self) -> None:
         self.check_archive("stopped.tar.xz", None)

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from api_support import need
-from fixture_workers import FIXTURES, effects, released_sdk, start_plans, start_typescript
+from fixture_workers import FIXTURES, LAST_RELEASE, effects, released_sdk, start_plans, start_typescript
 from released_case import NEW, ReleasedCase
 from released_conversations import NOTE, PICTURE, TOOLS, ConversationServices
 from released_support import differences
@@ -112,8 +112,8 @@ class ReleasedConversations(ReleasedCase):
     def check_agent(self, agent: str) -> None:
         self.check_goes_on(f"{agent}/ended")
 
-        self.check_continues(f"{agent}/failed", "retry", {}, "quick-old said-new")
-        self.check_goes_on(f"{agent}/failed", "quick broken", "quick-old said-new")
+        self.check_retry_is_refused(self.runs[f"{agent}/failed"])
+        self.check_goes_on(f"{agent}/failed")
 
         output = "quick-old risky-new said-new"
         self.check_continues(f"{agent}/asking", "resume", {"input": True}, output, risky=1)
@@ -142,9 +142,6 @@ class ReleasedConversations(ReleasedCase):
 
     def check_archive(self, archive: str, sdks: Path | None) -> None:
         self.open(RELEASE / "conversations" / archive, ConversationServices(NEW))
-        self.node.wait_until(
-            "the mesh is upgraded", lambda: int((self.node.data / "format").read_text().split()[0]) > 3
-        )
         for check, *arguments in (
             [self.check_saved_answers],
             [self.check_files],
@@ -159,8 +156,8 @@ class ReleasedConversations(ReleasedCase):
                 check(*arguments)
         self.assertEqual(self.calls("yaml"), {"quick": 1, "risky": 2})
 
-    def test_a_killed_node_of_1d85fa5_with_its_sdks(self) -> None:
-        self.check_archive("killed.tar.xz", RELEASE)
+    def test_a_killed_node_of_1d85fa5_with_the_last_releases_sdks(self) -> None:
+        self.check_archive("killed.tar.xz", LAST_RELEASE)
 
     def test_a_stopped_node_of_1d85fa5_with_these_sdks(self) -> None:
         self.check_archive("stopped.tar.xz", None)

@@ -7,7 +7,7 @@ import unittest
 from typing import Any
 
 from api_support import need, send
-from fixture_workers import FIXTURES, effects, released_sdk, start_plans
+from fixture_workers import FIXTURES, LAST_RELEASE, effects, released_sdk, start_plans
 from released_case import HOUR, NEW, OLD, ReleasedCase
 from released_support import FEATURE_SERVER_ADDRESS, Services, differences
 
@@ -15,9 +15,9 @@ from released_support import FEATURE_SERVER_ADDRESS, Services, differences
 from agent_client import list_runs
 
 RELEASE, YES = FIXTURES / "fb4f305", "yes"
-SIGNALED = ["parallel", "racing", "signals", "continued", "to-continue", "team", "flow", "failed-flow", "retried"]
+SIGNALED = ["parallel", "racing", "signals", "continued", "to-continue", "team", "flow", "retried"]
 ANSWERED = ["parallel", "raced", "values", "chat", "signals", "continued"]
-# For each run, the output at the end of its retries and continuations, and the steps that were left to execute.
+# For each run, the output at the end of its continuations, and the steps that were left to execute.
 RESULTS = {
     "parallel": ([[[OLD, 7, NEW], [OLD, OLD], [[OLD, YES], NEW]], NEW], ["0.0.2", "0.2.1", "1"]),
     "executing": ([[[OLD, NEW], [NEW], [OLD]]], ["0.0.1", "0.1.0"]),
@@ -33,16 +33,9 @@ RESULTS = {
     "pushed": ("old new said new", []),
     "draft": ("old new said new", []),
     "flow": ([[OLD], 7], []),
-    "failed": ([OLD, NEW, NEW], ["1", "2"]),
-    "failed-parent": ([OLD, [OLD, NEW], NEW], ["1.1", "2"]),
-    "failed-flow": ([[OLD, NEW], 7], ["1"]),
-    "retried": ([OLD, OLD, 7, NEW], ["3"]),
-    "completed": ([OLD, "old 2026", NEW], ["2"]),
-    "stalled-to-retry": ([OLD, NEW, 1, NEW], ["1", "3"]),
     "slot-holder": ([NEW], ["0"]),
     "slot-requested": ([YES, NEW], ["1"]),
     "slot-high": ([NEW], ["0"]),
-    "slot-retried": ([OLD, NEW], ["1"]),
     "slot-low": ([NEW], ["0"]),
 }
 UNDOS = ["undo:undoing.1:old", "undo:undoing.0:old"], ["undo:to-undo.2:old", "undo:to-undo.0:old"]
@@ -95,10 +88,18 @@ class ReleasedFeatures(ReleasedCase):
         erased = need(self.node, "DELETE", "/v1/users/ann?owner=shop")
         self.assertEqual((erased["runs"], erased["sessions"], erased["memories"]), (1, 1, ["remembering"]))
 
+    def cancel_stalled_retry(self, name: str) -> None:
+        """An open retry by position stalls, and gives up its slot."""
+        stall = self.node.wait_until(f"{name} stalls", lambda: self.view(name)["stalled"])
+        self.assertIn("by position", stall["reason"])
+        self.tell(name, "cancel")
+        self.assertEqual(self.ended(name)["status"], "canceled")
+
     def continue_runs(self) -> None:
         for name in "failed", "failed-parent", "failed-flow", "stalled-to-retry":
-            self.tell(name, "retry", {})
-        self.runs["completed"] = self.tell("completed", "retry", {"from": "work#1"})["id"]
+            self.check_retry_is_refused(self.runs[name])
+        self.check_retry_is_refused(self.runs["completed"], "work#1")
+        self.tell("stalled-to-retry", "cancel")
         # The release has taken this signal already.
         self.tell("signals", "signals/go", {"input": 3}, headers={"Idempotency-Key": "signal-3"})
         for name in SIGNALED:
@@ -108,6 +109,8 @@ class ReleasedFeatures(ReleasedCase):
         self.tell("to-undo", "cancel")
 
         self.check_outputs({name: output for name, (output, _) in RESULTS.items()})
+        for name in "retried", "slot-retried":
+            self.cancel_stalled_retry(name)
         self.assertEqual([self.ended(name)["status"] for name in ("undoing", "to-undo")], ["canceled"] * 2)
         verdict = {"passed": True, "output": "recorded new recorded said new"}
         self.assertEqual(differences({"output": verdict}, self.ended("evaluation")), [])
@@ -185,8 +188,8 @@ class ReleasedFeatures(ReleasedCase):
         found = need(self.node, "POST", "/v1/rag/query", {"pipeline": "manual", "query": "7"})
         self.assertEqual([each["source"] for each in found["results"]], ["prices.csv"])
 
-    def test_a_killed_node_of_fb4f305_with_its_sdk(self) -> None:
-        self.check_archive("killed.tar.xz", released_sdk(self.mesh, RELEASE))
+    def test_a_killed_node_of_fb4f305_with_the_last_releases_sdk(self) -> None:
+        self.check_archive("killed.tar.xz", released_sdk(self.mesh, LAST_RELEASE))
         self.check_push()
 
     def test_a_stopped_node_of_fb4f305_with_this_sdk(self) -> None:

@@ -9,7 +9,7 @@ import unittest
 from typing import Any
 
 from api_support import need, send
-from fixture_workers import FIXTURES, effects, released_sdk, start_plans
+from fixture_workers import FIXTURES, LAST_RELEASE, effects, released_sdk, start_plans
 from released_case import HOUR, NEW, OLD, ReleasedCase
 from released_support import Services, differences
 
@@ -164,15 +164,15 @@ class ReleasedRuns(ReleasedCase):
         self.assertEqual(self.usage(), usage)
         self.assertEqual(self.get("/v1/agents/plan/files/notes.txt?session=notes"), "one two 1 2 ")
 
-    def test_a_killed_node_of_67b6fa7_with_its_sdk(self) -> None:
-        self.check_archive("67b6fa7/killed.tar.xz", released_sdk(self.mesh, FIXTURES / "67b6fa7"))
+    def test_a_killed_node_of_67b6fa7_with_the_last_releases_sdk(self) -> None:
+        self.check_archive("67b6fa7/killed.tar.xz", released_sdk(self.mesh, LAST_RELEASE))
 
     def test_a_stopped_node_of_67b6fa7_with_this_sdk_until_its_runs_expire(self) -> None:
         self.check_archive("67b6fa7/stopped.tar.xz", {})
         self.check_expiry()
 
-    def test_a_killed_node_of_fb4f305_with_its_sdk(self) -> None:
-        self.check_archive("fb4f305/killed.tar.xz", released_sdk(self.mesh, FIXTURES / "fb4f305"))
+    def test_a_killed_node_of_fb4f305_with_the_last_releases_sdk(self) -> None:
+        self.check_archive("fb4f305/killed.tar.xz", released_sdk(self.mesh, LAST_RELEASE))
 
     def test_a_stopped_node_of_fb4f305_with_this_sdk_until_its_runs_expire(self) -> None:
         self.check_archive("fb4f305/stopped.tar.xz", {})

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from api_support import download, need, stored_files
-from fixture_workers import FIXTURES, released_sdk, start_plans
+from fixture_workers import FIXTURES, LAST_RELEASE, released_sdk, start_plans
 from released_case import NEW, ReleasedCase
 from released_workspaces import NOTES, SURVEY, WorkspaceServices, run_files
 from sandbox_support import require_namespaces, rounds, shell
@@ -102,11 +102,6 @@ class ReleasedWorkspaces(ReleasedCase):
         *_, old, approved, new = self.go_on("alone", "resume", {"input": True})
         self.assertEqual((new, approved), (old, NEW))
 
-    def check_retry(self) -> None:
-        *_, old, repaired, new = self.go_on("failed", "retry", {})
-        self.assertEqual((new, repaired), (old, NEW))
-        self.assertEqual(digests(stored_files(self.node, "coder", "failed")), surveyed(old))
-
     def check_worker(self, release: Path | None) -> None:
         start_plans(
             self.mesh, self.node, "workspace_agents.py", **(released_sdk(self.mesh, release) if release else {})
@@ -120,8 +115,6 @@ class ReleasedWorkspaces(ReleasedCase):
     def check_archive(self, archive: str, sdk: Path | None) -> None:
         require_namespaces()
         self.open(RELEASE / "workspaces" / archive, WorkspaceServices(NEW))
-        probe = "/v1/agents/coder/sessions/probe/workspace?dry_run=true"
-        self.node.wait_until("the mesh is upgraded", lambda: self.node.request("PUT", probe).status == 200)
         for check, *arguments in (
             [self.check_saved_answers],
             [self.check_stored],
@@ -131,15 +124,15 @@ class ReleasedWorkspaces(ReleasedCase):
             [self.check_rewind],
             [self.check_open],
             [self.check_without_a_session],
-            [self.check_retry],
+            [self.check_retry_is_refused, self.runs["failed"]],
             [self.check_worker, sdk],
             [self.check_run_files],
         ):
             with self.subTest(check.__name__):
                 check(*arguments)
 
-    def test_a_killed_node_of_1d85fa5_with_its_sdk(self) -> None:
-        self.check_archive("killed.tar.xz", RELEASE)
+    def test_a_killed_node_of_1d85fa5_with_the_last_releases_sdk(self) -> None:
+        self.check_archive("killed.tar.xz", LAST_RELEASE)
 
     def test_a_stopped_node_of_1d85fa5_with_this_sdk(self) -> None:
         self.check_archive("stopped.tar.xz", None)
