@@ -38,7 +38,7 @@ USUAL_CPU_SECONDS = 1.5
 ALONE = {"test_agents_mesh", "test_run_costs", "test_run_faults", "test_status", "test_tutorial"}
 ALONE |= {"test_mesh_faults", "test_network_faults"}
 # The released builds are slower still.
-ALONE |= {"test_upgrade", "test_upgrade_actors", "test_upgrade_deployed", "test_upgrade_runs"}
+ALONE |= {"test_upgrade_actors", "test_upgrade_deployed", "test_upgrade_stopped"}
 # These take minutes, but CI does not run them, so Tests/cpu-times.txt may lack them.
 SLOW = {"test_large_state", "test_swift_library", "test_tutorial_real_model"}
 # The tests of placement, of faults and of released data have all 256 partitions. The others ask a debug build for 32,
@@ -47,13 +47,13 @@ ALL_PARTITIONS = ALONE - {"test_run_costs"}
 ALL_PARTITIONS |= {"test_doctor", "test_membership", "test_partitions", "test_readiness", "test_relay"}
 ALL_PARTITIONS |= {"test_backup_runs", "test_damage", "test_data", "test_disk", "test_low_disk", "test_resources"}
 # On two cores, four or five debug builds need minutes to spread 256 partitions.
-MANY_NODES = {"test_member_roles", "test_bases_members"}
+MANY_NODES = {"test_member_roles", "test_bases_members", "test_upgrade_joins", "test_upgrade_refusals"}
 
 
 def partitions_of(file):
     if file.stem in MANY_NODES:
         return "32"
-    is_released = file.stem.startswith("test_released_") and file.stem != "test_released_workers"
+    is_released = file.stem.startswith("test_released_")
     return "256" if is_released or file.stem in ALL_PARTITIONS or file.parent.name == "integration" else "32"
 
 

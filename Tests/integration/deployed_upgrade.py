@@ -1,4 +1,4 @@
-"""A test case in which a release's mesh with a deployed project is upgraded under load, by the steps of the manual.
+"""A test case in which a mesh of 0.7.0 with a deployed project is upgraded under load, by the steps of the manual.
 
 A node that is stopped lets its steps finish, so every effect must happen exactly once.
 """
@@ -8,9 +8,7 @@ import concurrent.futures
 import contextlib
 import itertools
 import json
-import os
 import random
-import subprocess
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -19,7 +17,8 @@ from typing import Any
 from project_support import ProjectCase
 from run_load import WORKER, Accepted, RunLoad
 from sandbox_support import obey, rounds
-from support import PATIENCE, ROOT, Node, wait_until
+from support import DATA_FORMAT, PATIENCE, ROOT, Node, data_format, wait_format, wait_until
+from upgrade_support import LAST_RELEASE, program_in, unpack_sdks
 
 SHOP = """
 import os, time
@@ -58,7 +57,7 @@ async def remind(seconds: int, ctx: Context) -> float:
 
 @mesh.agent
 async def about(_: str) -> list[str]:
-    return ["TAG", Path(meshnode.__file__).read_text()]
+    return ["TAG", *(file.read_text() for file in sorted(Path(meshnode.__file__).parent.glob("*.py")))]
 """
 TOOL = """#!/bin/sh
 name=$(cut -d '"' -f 4)
@@ -71,19 +70,21 @@ TIMERS = [round(10 * 1.3**power) for power in range(20)]
 
 class DeployedUpgradeCase(ProjectCase):
     node_names = ("alpha", "beta", "gamma")
-    release: str
-    """The commit."""
     variable: str
-    """The environment variable that names its program. scripts/integration looks for this name in the test's file."""
+    """The environment variable that names the old program. scripts/integration looks for it in the test's file."""
+
+    def setUp(self) -> None:
+        super().setUp()
+        for node in self.nodes:
+            wait_format(node, DATA_FORMAT - 1)
 
     def environment(self) -> dict[str, str]:
         """`setUp` starts nodes of the release. Each has its own SDK, which an upgrade replaces in place."""
         if not hasattr(self, "new"):
-            self.new, self.mesh.binary = self.mesh.binary, str(Path(os.environ[self.variable]).resolve())
-            archive = subprocess.check_output(["git", "-C", ROOT, "archive", self.release, "cluster/sdk"])
-            subprocess.run(["tar", "--extract", "--directory", self.mesh.folder], input=archive, check=True)
+            self.new, self.old = self.mesh.binary, program_in(self.variable)
+            self.mesh.binary, self.old_sdks = self.old, unpack_sdks(self.mesh, LAST_RELEASE)
         sdk = self.mesh.folder / f"sdk-{len(self.mesh.nodes)}"
-        sdk.symlink_to(self.mesh.folder / "cluster/sdk")
+        sdk.symlink_to(self.old_sdks)
         own = {"MESHNODE_SDK": str(sdk), "PYTHONPATH": "", "STEPS_LOG": str(self.mesh.folder / "steps.log")}
         return super().environment() | own
 
@@ -168,20 +169,34 @@ class DeployedUpgradeCase(ProjectCase):
         self.effects += [f"{run.name}/{step}" for step in ("reserve", "charge", "ship", "bill")]
 
     def check_version(self, tag: str, sdk: Path) -> None:
-        found, source = self.ask("about")["output"]
+        found, *sources = self.ask("about")["output"]
         self.assertEqual(found, tag)
-        self.assertTrue(source == (sdk / "python/meshnode/__init__.py").read_text(), f"the worker does not use {sdk}")
+        wanted = [file.read_text() for file in sorted(sdk.glob("python/meshnode/*.py"))]
+        self.assertTrue(sources == wanted, f"the worker does not use {sdk}")
 
     # The upgrade
 
-    def upgrade(self, node: Node) -> None:
-        print(f"upgrading {node.name} after {len(self.load.accepted)} runs; workers on {self.hosts()}", flush=True)
+    def upgrade_all(self) -> Iterator[None]:
+        """Yields twice while both programs run. One node goes back to the old program, and is upgraded last."""
+        alpha, beta, gamma = self.nodes
+        for restarts in [(beta, self.new)], [(alpha, self.new), (beta, self.old), (gamma, self.new)]:
+            for restart in restarts:
+                self.restart(*restart)
+                self.assertEqual([data_format(node) for node in self.nodes], 3 * [DATA_FORMAT - 1])
+            yield
+        self.restart(beta, self.new)
+        for node in self.nodes:
+            wait_format(node)
+
+    def restart(self, node: Node, program: str) -> None:
+        print(f"{node.name} gets {program} after {len(self.load.accepted)} runs; workers on {self.hosts()}", flush=True)
         address = node.address
         self.assertEqual(node.stop(), 0)
         self.wait_for_progress()
         sdk = Path(node.environment["MESHNODE_SDK"])
         sdk.unlink()
-        sdk.symlink_to(ROOT / "cluster/sdk")
+        sdk.symlink_to(ROOT / "cluster/sdk" if program == self.new else self.old_sdks)
+        self.mesh.binary = program
         node.start("--bind", address)
         node.wait_until("the next node can go", lambda: node.command("status", "--replicated").returncode == 0)
         node.wait_until("both files have their two workers", lambda: len(self.hosts()) == 4)

@@ -94,7 +94,7 @@ class Running(ChartCase):
         run(ROOT / "scripts/setup", "--testbed")
         require_sandbox(**{f"{PLUGINS}/bridge": "containernetworking-plugins"}, containerd="containerd", nft="nftables")
         images = [build_images(os.environ["MESHNODE"], cls.cluster.directory / "current.tar", "python")]
-        images += [build_images(os.environ["MESHNODE_67B6FA7"], cls.cluster.directory / "released.tar", "released")]
+        images += [build_images(os.environ["MESHNODE_6AEA89E"], cls.cluster.directory / "released.tar", "released")]
         cls.cluster.start_control_plane()
         cls.cluster.start_node(*images)
 
@@ -222,9 +222,9 @@ class Running(ChartCase):
         self.report("in all", runs("finish"))
         self.passed = True
 
-    def test_an_installation_of_67b6fa7_is_upgraded(self):
+    def test_an_installation_of_6aea89e_is_upgraded(self):
         released = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        run("git", "-C", ROOT, "archive", "--output", released / "chart.tar", "67b6fa7:cluster/helm/meshnode")
+        run("git", "-C", ROOT, "archive", "--output", released / "chart.tar", "6aea89e:cluster/helm/meshnode")
         run("tar", "--extract", "--file", "chart.tar", cwd=released)
         (released / "chart.tar").unlink()
         self.helm("install", self.values | {"image": IMAGE | {"tag": "released"}}, chart=released)

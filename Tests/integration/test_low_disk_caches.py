@@ -10,7 +10,7 @@ from disks import MIB, small_node, unavailable
 from model_hub import WEIGHTS, Hub
 from project_support import ProjectCase
 from serving_support import ENGINE
-from support import Mesh
+from support import Mesh, wait_format
 
 # isort: split
 from scripted import Call
@@ -28,7 +28,7 @@ class Caches(ProjectCase):
         self.disk, self.node = small_node(self, "alpha", 160)
         self.node.environment = self.environment() | {"MESHLOCAL_PARTITIONS": "8"}
         self.nodes = [self.node.start()]
-        self.node.wait_until("it has its version", lambda: int((self.node.data / "format").read_text().split()[0]) >= 5)
+        wait_format(self.node)
 
     def test_only_versions_without_work_are_dropped(self):
         model = self.model([Call("look", {})], "done", [Call("look", {})], "done")

@@ -1,10 +1,8 @@
-"""Members that change their role, and --no-replicas through a recovery and a rolling upgrade from 0.4.0."""
+"""Members that change their role, and --no-replicas through a recovery."""
 
 import json
-import os
-import pathlib
 
-from role_support import FLAG, member, wait_role, wait_warning
+from role_support import FLAG, wait_role, wait_warning
 from support import MeshCase
 
 
@@ -69,29 +67,3 @@ class Roles(MeshCase):
         self.assertEqual(view["evicted"], ["beta", "gamma"])
         self.count(laptop.start(), 1)
         self.mesh.wait_replicas([alpha])
-
-    def test_the_flag_waits_until_the_last_member_is_upgraded(self):
-        new, self.mesh.binary = self.mesh.binary, str(pathlib.Path(os.environ["MESHNODE_DAA9D75"]).resolve())
-        desk, *servers = self.servers("desk", "alpha", "beta", "gamma")
-        self.mesh.binary = new
-        self.restart(desk, FLAG)
-        laptop = self.mesh.node("laptop", FLAG, "--token-file", str(self.mesh.token_file))
-        for number, server in enumerate(servers, 1):
-            desk.wait_until("all is replicated", lambda: desk.command("status", "--replicated").returncode == 0, poll=1)
-            wait_warning(desk, "--no-replicas on desk waits until every member is upgraded")
-            self.assertIn(member(desk, "desk")["replicas"], ("held", "pending"))
-            for seed in desk, server:
-                self.assertEqual(laptop.start("--join", seed.address, wait=False).wait_exit(), 1)
-                self.assertIn("cannot join until every member is upgraded", laptop.tail())
-                self.assertIsNone(seed.state_of("laptop"))
-            self.assertIn('"desk"', server.request("GET", "/v1/partitions").body.decode())
-            self.count(server, number)
-            self.restart(server)
-        desk.wait_until("it has handed over", lambda: "this node holds no replicas" in desk.log.read_text())
-        laptop.start("--join", desk.address)
-        for node in desk, laptop:
-            wait_role(servers, node.name, "none")
-            node.kill()
-        self.mesh.wait_replicas(servers)
-        servers[0].kill()
-        self.count(servers[1], 4)

@@ -1,8 +1,6 @@
-"""Schedules of agents while leaders are killed, runs continue as new, and a member is not upgraded."""
+"""Schedules of agents while leaders are killed, and while runs continue as new."""
 
 import json
-import os
-import pathlib
 import unittest
 
 from schedule_support import ECHO, document, due
@@ -79,37 +77,6 @@ class ScheduleFailover(MeshCase):
         node.request("PUT", "/v1/schedules/endless", json.dumps({**plan, "overlap": "replace"}))
         node.wait_until("three have replaced another", lambda: view()["sent"] >= 3)
         node.wait_until("those are canceled", lambda: latest_runs()[:3] == ["canceled"] * 3)
-
-    def test_new_options_wait_for_the_last_member(self):
-        new, self.mesh.binary = self.mesh.binary, str(pathlib.Path(os.environ["MESHNODE_67B6FA7"]).resolve())
-        old = self.mesh.create("alpha")
-        self.succeed(self.define(old, document("Flow", "tick", flow=ECHO)))
-        counter = ["--to", "/meshnode/counter/a", "--every", "1s", "--data", '{"add": 1}']
-        self.succeed(old.command("schedule", "set", "plain", *counter))
-        self.mesh.binary = new
-        node = self.mesh.join("beta")
-        self.mesh.wait_members(2)
-
-        agent = ["schedule", "set", "runs", "--to", "tick", "--every", "1s", "--data", '{"input": 1}']
-        zoned = ["schedule", "set", "plain", *counter, "--timezone", "Europe/Berlin"]
-        node.wait_until("it knows the flow", lambda: node.request("GET", "/v1/agents/tick").status == 200)
-        for result in (
-            node.command(*agent),
-            node.command(*zoned),
-            self.define(node, document("Schedule", "defined", agent="tick", every="1s")),
-        ):
-            self.assertNotEqual(result.returncode, 0)
-            self.assertIn("a newer meshnode on every member", result.stderr)
-        self.succeed(node.command("schedule", "set", "other", *counter))
-        self.assertEqual(set(json.loads(node.command("schedule", "list", "-o", "json").stdout)), {"plain", "other"})
-
-        address = old.address
-        self.assertEqual(old.stop(), 0)
-        old.start("--bind", address)
-        node.wait_until("the mesh is upgraded", lambda: node.command(*agent).returncode == 0)
-        sent = node.request("GET", "/v1/schedules/plain").json["sent"]
-        node.wait_until("a run starts", lambda: node.request("GET", "/v1/schedules/runs").json["sent"])
-        node.wait_until("the old one goes on", lambda: node.request("GET", "/v1/schedules/plain").json["sent"] > sent)
 
 
 if __name__ == "__main__":

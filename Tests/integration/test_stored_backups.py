@@ -18,9 +18,9 @@ import unittest
 
 from chart_support import render
 from deployment_support import conda_program, run
-from fixture_workers import FIXTURES, released_sdk
+from fixture_workers import LAST_RELEASE, released_sdk
 from machines_support import Load, MachineCase, call
-from restore_support import binary, gauge
+from restore_support import gauge
 from sdk_support import sockets, spawn_python, start_worker
 from seaweed import BUCKET, Seaweed
 from support import PATIENCE, ROOT, wait_until
@@ -326,19 +326,17 @@ class Pauses(RestoreCase):
         wait_until("the worker starts", (self.mesh.folder / "started").exists)
         self.assertEqual({who: len(keys) for who, keys in self.charges().items()}, {"held": 1, "early": 1})
 
-    def test_open_runs_in_a_backup_of_0_2_0_keep_their_keys(self):
+    def test_open_runs_in_a_backup_of_6aea89e_keep_their_keys(self):
         (self.mesh.folder / "shop.py").write_text(AGENTS)
-        new, self.mesh.binary = self.mesh.binary, os.path.abspath(os.environ["MESHNODE_FB4F305"])
+        new, self.mesh.binary = self.mesh.binary, os.path.abspath(os.environ["MESHNODE_6AEA89E"])
         alpha, file = self.mesh.create("alpha"), self.mesh.folder / "backup"
-        sdk = released_sdk(self.mesh, FIXTURES / "fb4f305")
+        sdk = released_sdk(self.mesh, LAST_RELEASE)
         worker = spawn_python(self.mesh, "-m", "meshnode", "worker", "shop.py", MESHNODE_NODE=sockets([alpha]), **sdk)
         wait_until("the worker is attached", lambda: "serving" in worker.text())
         run_id = start_run(alpha, "order", {"input": "held"})
         wait_until("the run is in its step", self.charges)
         self.succeed(alpha.command("backup", file))
         self.mesh.binary = new
-        piped = self.succeed(binary(self.mesh, "backup", "-", "--data", alpha.data))
-        self.assertIn("has not recorded", piped.stderr)
         (self.mesh.folder / "open").touch()
         self.wait_completed(alpha, run_id)
         worker.process.kill()

@@ -1,4 +1,4 @@
-"""A mesh of 0.6.0 with 256 partitions is upgraded under a load of actors, runs and requests to a served model.
+"""A mesh of 0.7.0 with 256 partitions is upgraded under a load of actors, runs and requests to a served model.
 
 No message, timer or step may be lost or repeated. Actors are judged by their state, which commits with each turn.
 """
@@ -82,13 +82,8 @@ LEDGERS = [f"ledger-{number}" for number in range(24)]
 BOOKING_PAUSE, QUESTION_PAUSE, TIMER_SECONDS = 0.1, 2, 3
 
 
-def data_format(node: Node) -> int:
-    """It rises when the last member is upgraded."""
-    return int((node.data / "format").read_text().split()[0])
-
-
 class UpgradeActors(DeployedUpgradeCase):
-    release, variable = "0af5cc3", "MESHNODE_0AF5CC3"
+    variable = "MESHNODE_6AEA89E"
 
     # The actors
 
@@ -105,23 +100,29 @@ class UpgradeActors(DeployedUpgradeCase):
         """A repeated booking gets its first reply."""
         self.assertEqual(self.call(f"/ledgers/{name}", {"book": number, "seconds": seconds}, f"book-{number}"), number)
 
+    def count(self, name: str) -> None:
+        """A typed actor counts the bookings of each ledger."""
+        number = self.booked[name]
+        self.assertEqual(self.call(f"/counts/{name}?method=add", {"amount": 1}, f"count-{number}"), number)
+
     def keep_booking(self) -> None:
         for name in itertools.cycle(LEDGERS):
             if self.load.stopped.wait(BOOKING_PAUSE):
                 return
             self.book(name, self.booked[name] + 1)
             self.booked[name] += 1
+            self.count(name)
 
     def start_shelves(self) -> Spawned:
-        """Their worker has the SDK of 0.6.0, also after the upgrade."""
+        """Their worker has the SDK of 0.7.0, also after the upgrade."""
         (file := self.mesh.folder / "shelf.py").write_text(SHELF)
-        environment = {"MESHNODE_NODE": sockets(self.nodes), "PYTHONPATH": str(self.mesh.folder / "cluster/sdk/python")}
+        environment = {"MESHNODE_NODE": sockets(self.nodes), "PYTHONPATH": str(self.old_sdks / "python")}
         worker = spawn_python(self.mesh, "-m", "meshnode", "worker", file, **environment)
         wait_until("the shelves have a worker", lambda: "serving" in worker.text())
         return worker
 
     def set_alarms(self) -> None:
-        """Timers and delayed messages of 0.6.0, of which some come due only after the upgrade."""
+        """Timers and delayed messages of 0.7.0, of which some come due only after the upgrade."""
         for number, seconds in enumerate(TIMERS, 1):
             self.book("alarms", number, seconds)
         self.call("/ledgers/alarms", {"tick": 1})
@@ -180,6 +181,10 @@ class UpgradeActors(DeployedUpgradeCase):
         for client in self.clients:
             client.result()
 
+    def restart(self, node: Node, program: str) -> None:
+        super().restart(node, program)
+        self.wait_for_replicas()
+
     def wait_for_progress(self) -> None:
         bookings, answers = sum(self.booked.values()) + len(LEDGERS), self.answers + 1
         super().wait_for_progress()
@@ -192,16 +197,15 @@ class UpgradeActors(DeployedUpgradeCase):
             if client.done():
                 client.result()
 
-    def check_typed_actors(self) -> None:
+    def check_deploy(self) -> None:
         self.deploy({"shop.py": (SHOP + ACTORS + TYPED).replace("TAG", "second")})
         self.check_version("second", ROOT / "cluster/sdk")
-        self.assertEqual([self.call("/counts/a?method=add", {"amount": 2}, key) for key in "aab"], [2, 2, 4])
 
-    def test_from_0af5cc3_under_load(self) -> None:
-        alpha, beta, gamma = self.nodes
+    def test_from_6aea89e_under_load(self) -> None:
+        alpha, _, gamma = self.nodes
         self.assertEqual(len(self.get("/v1/partitions")["partitions"]), 256)
-        first = self.deploy_project(SHOP + ACTORS)
-        self.check_version("first", self.mesh.folder / "cluster/sdk")
+        first = self.deploy_project(SHOP + ACTORS + TYPED)
+        self.check_version("first", self.old_sdks)
         self.prepare_load()
         self.load.other_agents.add("guide")
         self.booked, self.answers = dict.fromkeys(LEDGERS, 0), 0
@@ -210,21 +214,14 @@ class UpgradeActors(DeployedUpgradeCase):
         wait_until("the shelves have no worker", lambda: len(self.hosts()) == 4)
 
         with self.under_load():
-            at_old, at_new, late = map(self.fail_order, ["at-old", "at-new", "late"])
+            *early, late = map(self.fail_order, ["at-old", "at-new", "late"])
             refund, began = self.ask_for_refund(), time.monotonic()
             timers = self.start_timers()
             self.set_alarms()
             self.wait_for_progress()
 
-            self.mesh.binary, old_format = self.new, data_format(alpha)
-            for node, failed in (beta, at_old), (alpha, at_new):
-                self.upgrade(node)
-                self.wait_for_replicas()
+            for _, failed in zip(self.upgrade_all(), early, strict=True):
                 self.retry(alpha, failed)
-                self.assertEqual(data_format(node), old_format)
-            self.upgrade(gamma)
-            for node in self.nodes:
-                node.wait_until("the gate opens", lambda node=node: data_format(node) > old_format)
             seconds = time.monotonic() - began
             print(f"upgraded in {seconds:.0f} s", flush=True)
 
@@ -233,7 +230,7 @@ class UpgradeActors(DeployedUpgradeCase):
             self.retry(gamma, late)
             self.succeed(gamma.command("runs", "resume", refund.id, "--approve"))
             self.assertEqual(json.loads(self.end(refund)), ["before-refund", "refund"])
-            self.check_typed_actors()
+            self.check_deploy()
             self.wait_for_replicas()
             self.wait_for_progress()
         self.end_timers(timers, began, seconds)

@@ -1,25 +1,22 @@
-"""Versions that 0.5.0 has deployed start, roll back and install on a new node, and a mixed mesh says what it lacks."""
+"""Versions that 0.7.0 has deployed start, roll back and install on a new node."""
 
-import os
-import subprocess
 import unittest
-from pathlib import Path
 
-from layout_support import LAYOUTS, NODE_AGENT, LayoutCase, project
-from support import PATIENCE, ROOT, wait_until
+from layout_support import NODE_AGENT, LayoutCase, project
+from support import PATIENCE, ROOT, wait_format, wait_until
+from upgrade_support import LAST_RELEASE, program_in, unpack_sdks
 
 
 class UpgradeProjects(LayoutCase):
     node_names = ("alpha", "beta")
 
     def environment(self) -> dict[str, str]:
-        """The nodes that `setUp` starts are of 0.5.0."""
+        """The nodes that `setUp` starts are of 0.7.0."""
         if not hasattr(self, "new"):
-            self.new, self.mesh.binary = self.mesh.binary, str(Path(os.environ["MESHNODE_5871295"]).resolve())
-            archive = subprocess.check_output(["git", "-C", ROOT, "archive", "5871295", "cluster/sdk"])
-            subprocess.run(["tar", "--extract", "--directory", self.mesh.folder], input=archive, check=True)
-        top = ROOT if self.mesh.binary == self.new else self.mesh.folder
-        return super().environment() | {"MESHNODE_SDK": str(top / "cluster/sdk")}
+            self.new, self.mesh.binary = self.mesh.binary, program_in("MESHNODE_6AEA89E")
+            self.old_sdks = unpack_sdks(self.mesh, LAST_RELEASE)
+        sdks = ROOT / "cluster/sdk" if self.mesh.binary == self.new else self.old_sdks
+        return super().environment() | {"MESHNODE_SDK": str(sdks)}
 
     def upgrade(self, index: int) -> None:
         node = self.nodes[index]
@@ -33,29 +30,19 @@ class UpgradeProjects(LayoutCase):
     def has(self, agent: str = "packages") -> dict[str, str]:
         return self.wait_run(self.start(agent))["output"]
 
-    def test_the_versions_of_0_5_0_keep_their_installer(self) -> None:
+    def test_the_versions_of_6aea89e_keep_their_packages(self) -> None:
         self.indexes.publish_for_node("billing", "1.0.0")
         script = NODE_AGENT.replace('enum Name { Packages = "packages" }', 'const Name = { Packages: "modules" };')
         self.lay_out({"package.json": '{"type": "module", "dependencies": {"billing": "1"}}', "agent.ts": script})
         self.deploy({}, "--name", "web")
-        # Today's installer refuses an index that it would not read.
-        self.lay_out({"pyproject.toml": project("tax") + '[[tool.pdm.source]]\nurl = "URL/team"'})
+        self.lay_out({"pyproject.toml": project("tax")})
         first = self.deploy({})
         self.deploy({"pyproject.toml": project("pdf")})
 
-        self.upgrade(0)
-        found, said = self.deployed()
-        self.assertEqual((found["pdf"], "finish the upgrade" in said), ("1.0 public", True), said)
-        member = LAYOUTS["a member of a workspace"]
-        self.lay_out(member.files, "uv lock")
-        self.fail_to_deploy({}, "uv workspace needs every node at this release")
-        result = self.nodes[1].command("deploy", self.project)
-        self.assertEqual((result.returncode != 0, "needs_workspace" in result.stderr), (True, True), result.stderr)
-
-        self.upgrade(1)
-        self.assertEqual((self.has()["pdf"], self.has("modules")), ("1.0 public", {"billing": "1.0.0"}))
-        wait_until("the gate opens", lambda: self.try_deploy({}).returncode == 0, 3 * PATIENCE, poll=1)
-        self.assertEqual(self.has()["ledger"], "1.2 sibling")
+        for index in 0, 1:
+            self.upgrade(index)
+            self.assertEqual((self.has()["pdf"], self.has("modules")), ("1.0 public", {"billing": "1.0.0"}))
+        wait_format(self.node)
         self.succeed(self.node.command("rollback", "shop", first, timeout=3 * PATIENCE))
         self.assertEqual(self.has()["tax"], "1.0 public")
 

@@ -11,7 +11,7 @@ import unittest
 from agent_support import AgentCase, webhook_tool
 from restore_support import binary, gauge
 from sdk_support import start_worker
-from support import Mesh, NodeCase, wait_until
+from support import Mesh, NodeCase, wait_format, wait_until
 
 # isort: split
 from scripted import Call
@@ -57,7 +57,7 @@ for line in sys.stdin:
 class Pipes(NodeCase):
     def setUp(self):
         self.mesh.wait_replicas()
-        wait_until("the mesh has its version", lambda: (self.node.data / "format").read_text().split()[0] == "7")
+        wait_format(self.node)
 
     def backup(self, *flags, **options):
         return binary(self.mesh, "backup", "--data", self.node.data, "-", *flags, **options)

@@ -64,7 +64,6 @@ class ProjectCase(AgentCase):
         self.node = self.mesh.create(first, "--http", f"{self.mesh.address}:0", environment=self.environment())
         self.nodes = [self.node, *(self.mesh.join(name, environment=self.environment()) for name in others)]
         self.mesh.wait_settled()
-        wait_until("the mesh has its version", lambda: int((self.node.data / "format").read_text().split()[0]) >= 5)
 
     def environment(self):
         programs = {"MESHNODE_SDK": str(ROOT / "cluster/sdk"), "MESHNODE_PYTHON": sys.executable}

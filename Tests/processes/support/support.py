@@ -18,6 +18,18 @@ from forming import take_turns  # noqa: E402
 
 take_turns(Mesh)
 
+# The format of a data directory once every member runs this build.
+DATA_FORMAT = 8
+
+
+def data_format(node):
+    return int((node.data / "format").read_text().split()[0])
+
+
+def wait_format(node, number=DATA_FORMAT):
+    """Waits until the mesh has turned on the formats of a release."""
+    node.wait_until(f"{node.name} has the data format {number}", lambda: data_format(node) == number)
+
 
 class MeshCase(unittest.TestCase):
     """Each test has a mesh of its own, ended and removed with it."""
