@@ -81,6 +81,9 @@ let arguments: Target.Dependency = .product(name: "ArgumentParser", package: "sw
 /// only the scripts that build tests in release set the variable.
 let testing = Context.environment["MESHNODE_TESTABLE"] == "1" ? ["-enable-testing"] : []
 
+/// The state machines have their planted bugs only in builds for tests. See `Planted` in MeshCore.
+let plantedBugs = SwiftSetting.define("PLANTED_BUGS", testing.isEmpty && !isFuzzed ? .when(configuration: .debug) : nil)
+
 /// The state machines of the mesh, and what they share.
 let core = ["MeshCore", "MeshMembership", "MeshCapabilities", "MeshRaft", "MeshMailboxes", "MeshPlacement"]
 
@@ -117,7 +120,7 @@ func module(
     return .target(
         name: name, dependencies: dependencies, path: path ?? "Sources/" + place(of: name), exclude: exclude,
         resources: resources,
-        swiftSettings: settings + optimized + [.unsafeFlags(flags, .when(configuration: .release))],
+        swiftSettings: settings + optimized + [plantedBugs, .unsafeFlags(flags, .when(configuration: .release))],
         linkerSettings: ["MeshGateway", "MeshSandbox", "MeshServing", "MeshWorkspaces"].contains(name) ? libcrypto : [])
 }
 func program(
@@ -203,7 +206,8 @@ let programs: [Target] = [
             "MeshModels", "MeshWorkers", http1, logging,
         ] + nio),
     tests("MeshChannels", ["MeshChannels"]),
-    tests("MeshDaemon", ["MeshDaemon", "MeshAPI", "MeshDocuments", "MeshCore", "MeshRuntime", "MeshTransport"]),
+    tests(
+        "MeshDaemon", ["MeshDaemon", "MeshAPI", "MeshDocuments", "MeshCore", "MeshRuntime", "MeshTransport", logging]),
     tests(
         "meshnode",
         [

@@ -1,8 +1,9 @@
 """Checks that the engine names no framework or provider.
 
 It also checks that the TypeScript client imports nothing that a browser lacks, that no TypeScript files import each
-other in a circle, that no Swift code has a form that the compiler gets wrong, that no test imports another, and that
-each process test is in the folder of an area.
+other in a circle, that no Swift code has a form that the compiler gets wrong, that planted bugs have one
+spelling, that no folder of the sources is called Legacy, that no test imports another, and that each process test is in
+the folder of an area.
 """
 
 import re
@@ -26,12 +27,14 @@ TASK_LOCAL_TYPE = re.compile(r"@TaskLocal\s[^:=]*:([^=\n]*)")
 COLLECTION = re.compile(r"\[[^][]*\]")
 TEST_IMPORT = re.compile(r"(?m)^\s*(?:from|import) (test_\w+)")
 TUPLE_TOKEN = re.compile(r"[][(){},]|\bawait\b")
+PLANTED_USE = re.compile(r"(?<!func )\bplanted\(")
+PLANTED_SITE = re.compile(r"\s*if (?:\w+\.)*planted\(\.\w+\)(?:,| \{)")
 
 
 def problems() -> Iterator[str]:
     for path in files(SOURCES / "Engine/MeshEngine", "*.swift"):
         name = path.relative_to(SOURCES)
-        if "Legacy" not in name.parts and (found := FOREIGN.search(path.read_text())):
+        if found := FOREIGN.search(path.read_text()):
             yield f"{name} names {found[0]}; move that code to a module above the engine"
 
 
@@ -89,6 +92,19 @@ def misplaced_functions() -> Iterator[str]:
     yield from bare_functions(TASK_LOCAL_TYPE, "a task-local value")
 
 
+def misspelled_bugs() -> Iterator[str]:
+    for path in files(SOURCES, "*.swift"):
+        for number, line in enumerate(path.read_text().splitlines(), start=1):
+            if PLANTED_USE.search(line.partition("//")[0]) and not PLANTED_SITE.match(line):
+                yield f"{path.relative_to(SOURCES)}:{number} must begin with `if planted(.name)` on its own line"
+
+
+def legacy_folders() -> Iterator[str]:
+    for folder in sorted({parent for path in files(SOURCES, "*") for parent in path.relative_to(SOURCES).parents}):
+        if folder.name == "Legacy":
+            yield f"{folder} is called Legacy; put a reader of an older record beside that record's type"
+
+
 def imported_tests() -> Iterator[str]:
     for directory in "Tests", "cluster/sdk/python/tests":
         for path in files(SOURCES.parent / directory, "*.py"):
@@ -110,5 +126,5 @@ def misplaced_tests() -> Iterator[str]:
 
 if __name__ == "__main__":
     of_sources = problems, not_for_browsers, import_circles, tuples_that_await, misplaced_functions
-    checks = *of_sources, imported_tests, misplaced_tests
+    checks = *of_sources, misspelled_bugs, legacy_folders, imported_tests, misplaced_tests
     sys.exit("\n".join(problem for check in checks for problem in check()) or None)

@@ -49,6 +49,7 @@ struct ClusterCommand: AsyncParsableCommand {
     var shrink = true
 
     func validate() throws {
+        try self.flaw?.validate()
         guard self.workstations == 0 || self.workstations > 0 && self.series.nodes - self.workstations >= 3 else {
             throw ValidationError("--workstations \(self.workstations): three of the nodes must remain")
         }

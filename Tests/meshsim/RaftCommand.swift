@@ -26,6 +26,7 @@ struct RaftCommand: AsyncParsableCommand {
     var flaw: RaftFlawName?
 
     func validate() throws {
+        try self.flaw?.validate()
         guard (1...ConsensusScenario.groupsMax).contains(self.groups) else {
             throw ValidationError("--groups \(self.groups): 1 to \(ConsensusScenario.groupsMax) are possible")
         }

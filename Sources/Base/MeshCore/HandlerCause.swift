@@ -1,4 +1,4 @@
-/// What an actor's handler has said about its own error. Storing or sending it needs `MeshVersion.reliableActors`.
+/// What an actor's handler has said about its own error.
 public struct HandlerCause: Hashable, Sendable {
     public static let codeBytesMax = 128
     public static let detailsBytesMax = 16 << 10

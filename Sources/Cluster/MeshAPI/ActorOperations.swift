@@ -2,7 +2,7 @@
 
 package import MeshCore
 
-/// How operators watch and repair actors. All of it but `census` needs `MeshVersion.reliableActors`.
+/// How operators watch and repair actors.
 package protocol ActorOperations: Sendable {
     func census() async -> ActorCensus
     /// The actor's state. If its digest is `known`, this first waits some seconds for a change.

@@ -15,8 +15,8 @@ public protocol MeshClient: Sendable {
     var isDraining: Bool { get }
     /// Whether the member runs without replicas, and so gets no work that any other member could do.
     func takesOnlyAskedWork(_ node: NodeID) -> Bool
-    /// Throws `unavailable`, naming the cause, until every member runs a version that supports extensions.
-    func requireExtensions() async throws(MeshError)
+    /// Waits a few seconds for `knowsMesh`, and then throws `unavailable`, naming the cause.
+    func awaitMesh() async throws(MeshError)
 
     /// Sends a message and waits for the reply until the message's timeout.
     func call(_ message: OutgoingMessage) async throws -> MessageReply
@@ -41,6 +41,8 @@ public protocol MeshClient: Sendable {
 }
 
 extension MeshClient {
+    /// Whether this node has learned its mesh's version. It has not before it joins, or before the mesh is bootstrapped.
+    public var knowsMesh: Bool { self.meshVersion >= MeshVersion.previous }
     public var isDurable: Bool { true }
     public var mayLackDefinitions: Bool { false }
     public func takesOnlyAskedWork(_ node: NodeID) -> Bool { false }

@@ -1,6 +1,7 @@
 internal import Glibc
 
-/// Faults that a debug build has on request, so that the seeded tests can show that they find them.
+/// The bugs that a debug build has on request, so that the seeded tests can show that they find them.
+@usableFromInline
 package enum PlantedBug: String, Sendable {
     case currentCallees = "current_callees"
     case dirtyTree = "dirty_tree"
@@ -12,13 +13,20 @@ package enum PlantedBug: String, Sendable {
     case unheldBase = "unheld_base"
     case repeatedWrite = "repeated_write"
     case lateWriteRecord = "late_write_record"
-
-    #if DEBUG
-        // The text is copied at once, and nothing sets this variable.
-        package static let current = unsafe getenv("MESHLOCAL_PLANTED").flatMap {
-            Self(rawValue: unsafe String(cString: $0))
-        }
-    #else
-        package static let current: PlantedBug? = nil
-    #endif
+    case unsoughtMark = "unsought_mark"
+    case droppedChange = "dropped_change"
+    case editedEnd = "edited_end"
+    case assumedPost = "assumed_post"
 }
+
+#if DEBUG
+    // The text is copied at once, and nothing sets this variable.
+    private let requested = unsafe getenv("MESHLOCAL_PLANTED").flatMap {
+        PlantedBug(rawValue: unsafe String(cString: $0))
+    }
+
+    /// Whether the process was started with this bug. Each site has one spelling: `if planted(.name) { ... }`.
+    package func planted(_ bug: PlantedBug) -> Bool { bug == requested }
+#else
+    @inlinable package func planted(_ bug: PlantedBug) -> Bool { false }
+#endif

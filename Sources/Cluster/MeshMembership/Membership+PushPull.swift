@@ -17,7 +17,7 @@ extension Membership {
         var reader = WireReader(frame)
         do throws(WireError) {
             let version: UInt8 = try reader.read()
-            guard self.local.protocols.contains(version) else { throw WireError(.unsupportedVersion, at: 0) }
+            guard ProtocolVersion.layouts.contains(version) else { throw WireError(.unsupportedVersion, at: 0) }
             var origin = self.origin(of: sender)
             while !reader.isAtEnd { try self.receiveFrameMessage(&reader, &origin, at: now, into: &effects) }
         } catch {

@@ -25,7 +25,7 @@ extension Membership {
         self.noticeOwnPause(at: now)
         var reader = WireReader(datagram)
         do throws(WireError) {
-            let header = try reader.packetHeader(spoken: self.local.protocols)
+            let header = try reader.packetHeader(spoken: ProtocolVersion.layouts)
             guard header.receiverEpoch == self.local.boot.epoch else {
                 try self.answerEpoch(header, &reader, from: endpoint, at: now, into: &effects)
                 return

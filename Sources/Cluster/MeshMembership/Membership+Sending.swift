@@ -19,7 +19,7 @@ extension Membership {
         swap(&writer.bytes, &effects.bytes)
         writer.write(
             PacketHeader(
-                version: self.packetVersion(for: index), sender: self.local.id, senderEpoch: self.local.boot.epoch,
+                version: ProtocolVersion.layout, sender: self.local.id, senderEpoch: self.local.boot.epoch,
                 receiverEpoch: epoch, counter: counter))
         return writer
     }
@@ -30,17 +30,11 @@ extension Membership {
         effects.list.append(.datagram(to: endpoint, start..<effects.bytes.count))
     }
 
-    /// The highest version that both speak.
-    private func packetVersion(for index: Int?) -> UInt8 {
-        guard let index else { return self.local.protocols.lowerBound }
-        return min(self.local.protocols.upperBound, self.table[index].protocolMax)
-    }
-
-    /// Begins a frame: the version, then messages to its end. The receiver may be unknown, so it is the oldest version.
+    /// Begins a frame: the layout, then messages to its end.
     func openFrame(_ effects: inout Effects) -> WireWriter {
         var writer = WireWriter()
         swap(&writer.bytes, &effects.bytes)
-        writer.write(self.local.protocols.lowerBound)
+        writer.write(ProtocolVersion.layout)
         return writer
     }
 

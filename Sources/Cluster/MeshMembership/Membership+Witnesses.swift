@@ -77,10 +77,8 @@ extension Membership {
         self.probes[place].dials.nextAt = now + self.scaled(self.configuration.probeTimeout) / 8
     }
 
-    /// An older member would refuse the request as malformed.
     private func mayAsk(_ witness: Int) -> Bool {
-        self.table[witness].isLive && self.table[witness].protocolMax >= ProtocolVersion.reliableActors
-            && !self.table[witness].flags.contains(.outOfReach)
+        self.table[witness].isLive && !self.table[witness].flags.contains(.outOfReach)
     }
 
     private func route(to witness: Int, for probe: Probe) -> WitnessRoute {

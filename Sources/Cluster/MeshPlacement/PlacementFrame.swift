@@ -58,7 +58,7 @@ public enum PlacementFrame: Hashable, Sendable {
     case foundingAnswer(FoundingAnswer)
     /// The sender leads nothing more in this life: it gives away what it leads, and will be gone in a moment.
     case stopping(boot: UInt64)
-    /// The roles of the members that decline replicas, for nodes without a replica of the meta group. Needs protocol 11.
+    /// The roles of the members that decline replicas, for nodes without a replica of the meta group.
     case roles([NodeID: ReplicaRole])
 
     public static let groupsMax = Int(UInt16.max)

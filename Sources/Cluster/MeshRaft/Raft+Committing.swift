@@ -1,11 +1,14 @@
+internal import MeshCore
+
 /// Commitment and application (§3.6, Figure 3.1).
 extension Raft {
     /// What each replica holds durably, as far as known; a short one's acknowledgements do not count. A function of its own, for
     /// one of `self` would copy it with every step.
     private var match: (ReplicaID) -> LogIndex {
         let (own, followers) = (self.id, self.leadership?.followers ?? [])
-        let held = self.settings.flaw == .acknowledgedBeforeSync ? self.log.last.index : self.log.durable
-        return { id in
+        var held = self.log.durable
+        if self.settings.planted(.acknowledgedBeforeSync) { held = self.log.last.index }
+        return { [held] id in
             if id == own { return held }
             guard let place = followers.place(of: id), !followers[place].isShort else { return 0 }
             return followers[place].match
@@ -20,7 +23,9 @@ extension Raft {
         index = self.limited(index, match)
         guard index > self.commit else { return }
         // Only entries of the own term are committed by counting; with them, all before (§3.6.2, Figure 3.7).
-        guard self.log.term(at: index) == self.term || self.settings.flaw == .oldTermCommittedByCounting else { return }
+        var isOfOwnTerm = self.log.term(at: index) == self.term
+        if self.settings.planted(.oldTermCommittedByCounting) { isOfOwnTerm = true }
+        guard isOfOwnTerm else { return }
         assert(
             self.replicas.voters.count { match($0) >= index } >= self.replicas.quorum,
             "no majority has entry \(index), which is being committed: \(self)")

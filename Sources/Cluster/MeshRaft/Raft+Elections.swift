@@ -58,7 +58,7 @@ extension Raft {
     /// Until then this voter may have promised somebody not to elect another: for L after a heartbeat that it acknowledged, and
     /// for L after its start, since it may have done so in its last life.
     private func boundUntil(at now: Instant) -> Instant {
-        if self.settings.flaw == .noStickiness { return now }
+        if self.settings.planted(.noStickiness) { return now }
         let renewal = max(
             self.startedAt, self.renewedAt ?? self.startedAt, self.quorumRenewal(at: now) ?? self.startedAt)
         return renewal + self.settings.stickiness
@@ -129,7 +129,7 @@ extension Raft {
         effects.list.append(.changed(.candidate, self.term, leader: nil))
         self.resetElectionTimer(at: now)
         self.requestVotes(into: &effects)
-        if self.settings.flaw == .voteNotSynced { self.countOwnVote(at: now, into: &effects) }
+        if self.settings.planted(.voteNotSynced) { self.countOwnVote(at: now, into: &effects) }
     }
 
     /// Whoever may hold what was committed with the help of a voter that has lost it. Two voters may have become three without
@@ -158,7 +158,9 @@ extension Raft {
     /// The own vote counts when it is durable, like any other.
     mutating func countOwnVote(at now: Instant, into effects: inout Effects) {
         guard self.role == .candidate, let campaign = self.campaign, !campaign.granted.contains(self.id) else { return }
-        guard self.durableTerm == self.term || self.settings.flaw == .voteNotSynced else { return }
+        var isDurable = self.durableTerm == self.term
+        if self.settings.planted(.voteNotSynced) { isDurable = true }
+        guard isDurable else { return }
         self.campaign?.granted.append(self.id)
         self.concludeCampaign(at: now, into: &effects)
     }
@@ -193,10 +195,16 @@ extension Raft {
         self.answer(request, of: candidate, isGranted: true, into: &effects)
     }
 
+    /// Whether this replica answers candidates as one that has lost entries.
+    private var votesAsShort: Bool {
+        if self.settings.planted(.shortReplicaVotes) { return false }
+        return self.isShort
+    }
+
     /// The candidate's log is at least as up to date as the own (§3.6.1), and the own says all it ever said.
     private func mayGrant(_ request: VoteRequest) -> Bool {
         // What was committed with the help of this one the others have, and the candidate has heard them all.
-        if self.isShort, self.settings.flaw != .shortReplicaVotes { return request.vouchedLife == self.life }
+        if self.votesAsShort { return request.vouchedLife == self.life }
         // Nothing was committed with the help of a learner, however much it has.
         return request.last >= self.log.last || (request.isPreVote && self.replicas.learners.contains(self.id))
     }
@@ -205,10 +213,9 @@ extension Raft {
         _ request: VoteRequest, of candidate: ReplicaID, isGranted: Bool, _ boundFor: Duration = .zero,
         into effects: inout Effects
     ) {
-        let isShort = self.isShort && self.settings.flaw != .shortReplicaVotes
         let response = VoteResponse(
             isPreVote: request.isPreVote, isGranted: isGranted, term: request.term, round: request.round,
-            shortLife: isShort ? self.life : 0, boundFor: boundFor)
+            shortLife: self.votesAsShort ? self.life : 0, boundFor: boundFor)
         self.send(
             .voteResponse(response), to: candidate, after: isGranted && !request.isPreVote ? self.stateWrite : 0,
             into: &effects)
@@ -243,7 +250,7 @@ extension Raft {
 
     /// The replica of the configuration that this answer comes from, if it was asked.
     private func counted(_ voter: ReplicaID) -> ReplicaID? {
-        if self.settings.flaw == .replicaIsNode { return self.replicas.voters.first { $0.node == voter.node } }
+        if self.settings.planted(.replicaIsNode) { return self.replicas.voters.first { $0.node == voter.node } }
         let isAsked = self.replicas.isVoter(voter) || self.campaign?.short != nil && self.witnesses.contains(voter)
         return isAsked ? voter : nil
     }

@@ -16,10 +16,11 @@ extension Raft {
     /// Until then no other leader can have been elected, and this one knows all that is committed: reads and effects
     /// outside of the mesh need no further word from anybody.
     public func leaseEnd(at now: Instant) -> Instant? {
-        guard let isReady = self.leadership?.isReady, isReady || self.settings.flaw == .servesBeforeNoop else {
-            return nil
-        }
-        if self.leadership?.isLeaseForfeited == true, self.settings.flaw != .leaseKeptAfterTransfer { return nil }
+        guard var isReady = self.leadership?.isReady else { return nil }
+        var isForfeited = self.leadership?.isLeaseForfeited == true
+        if self.settings.planted(.servesBeforeNoop) { isReady = true }
+        if self.settings.planted(.leaseKeptAfterTransfer) { isForfeited = false }
+        guard isReady, !isForfeited else { return nil }
         guard let renewal = self.quorumRenewal(at: now) else { return nil }
         let end = renewal + self.settings.lease
         return now < end ? end : nil
@@ -35,7 +36,8 @@ extension Raft {
         guard leadership.reads.count < self.settings.readsMax else { return effects.reject(id, .overloaded) }
         let hasLease = self.usableLeaseEnd(at: now) != nil
         // Before the own no-op is applied, the commit index may lag behind what an earlier leader told its clients.
-        let index = self.settings.flaw == .servesBeforeNoop ? self.commit : max(self.commit, leadership.noop)
+        var index = max(self.commit, leadership.noop)
+        if self.settings.planted(.servesBeforeNoop) { index = self.commit }
         self.leadership?.reads.append(
             Leadership.Read(id: id, index: index, arrived: now, isConfirmed: hasLease))
         if !hasLease {
@@ -63,7 +65,8 @@ extension Raft {
     /// A follower has acknowledged a message of this term that was sent at `stamp`.
     mutating func renewed(_ place: Int, stamp: Instant, at now: Instant) {
         self.leadership?.followers[place].heardAt = now
-        let sent = self.settings.flaw == .leaseFromReceipt ? now : min(stamp, now)
+        var sent = min(stamp, now)
+        if self.settings.planted(.leaseFromReceipt) { sent = now }
         let before = self.leadership?.followers[place].renewedAt ?? Instant(nanoseconds: 0)
         self.leadership?.followers[place].renewedAt = max(before, sent)
     }

@@ -47,9 +47,9 @@ extension Raft {
             if message.incarnation.counter < self.incarnation.counter { return .olderIncarnation }
             return message.incarnation.counter > self.incarnation.counter ? .newerIncarnation : .foreignIncarnation
         }
-        if message.to != self.id && !(self.settings.flaw == .replicaIsNode && message.to.node == self.id.node) {
-            return .wrongReplica
-        }
+        var isForThisReplica = message.to == self.id
+        if self.settings.planted(.replicaIsNode) { isForThisReplica = message.to.node == self.id.node }
+        guard isForThisReplica else { return .wrongReplica }
         if message.from.node == self.id.node { return .unexpected }
         // Whoever asks for the first time has no term yet.
         if message.term > 0, !self.isPlausible(message.term) { return .impossibleTerm }

@@ -45,15 +45,19 @@ extension Raft {
             ? self.replicas.voters.allSatisfy(isHeard) : replicas.voters.count(where: isHeard) >= replicas.quorum
     }
 
+    /// Why the configuration may not change yet; nil if it may.
+    private func rejectionOfAnyChange(noop: LogIndex) -> Rejection? {
+        if self.settings.planted(.twoChangesAtOnce) { return nil }
+        // An entry of the own term must be committed first: else two leaders' changes from one configuration may
+        // have quorums that do not overlap (Ongaro, raft-dev 2015, "bug in single-server membership changes").
+        guard self.commit >= noop else { return .notReady }
+        return self.history.latest.index <= self.commit ? nil : .changePending
+    }
+
     private func rejection(of change: ReplicaChange) -> Rejection? {
         guard let leadership = self.leadership else { return .notLeader(self.leader) }
         if leadership.transfer != nil { return .transferring }
-        if self.settings.flaw != .twoChangesAtOnce {
-            // An entry of the own term must be committed first: else two leaders' changes from one configuration may
-            // have quorums that do not overlap (Ongaro, raft-dev 2015, "bug in single-server membership changes").
-            guard self.commit >= leadership.noop else { return .notReady }
-            guard self.history.latest.index <= self.commit else { return .changePending }
-        }
+        if let rejection = self.rejectionOfAnyChange(noop: leadership.noop) { return rejection }
         switch change {
         case .addLearner: return nil
         case .promote(let learner):
@@ -68,8 +72,14 @@ extension Raft {
     /// In force from here on (§4.1).
     mutating func adopt(_ entry: LogEntry) {
         guard entry.kind == .configuration, let replicas = ReplicaSet(payload: entry.payload) else { return }
-        if self.settings.flaw == .truncatedConfigurationKept, entry.index <= self.history.latest.index { return }
+        if self.settings.planted(.truncatedConfigurationKept), entry.index <= self.history.latest.index { return }
         self.history.append(replicas, at: entry.index)
+    }
+
+    /// Forgets the configurations of entries that were truncated.
+    mutating func forgetConfigurations(from index: LogIndex) {
+        if self.settings.planted(.truncatedConfigurationKept) { return }
+        self.history.truncate(from: index)
     }
 
     /// The leader's view of its followers after a change: newcomers are probed, whoever goes is told why.

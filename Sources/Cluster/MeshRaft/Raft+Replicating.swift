@@ -255,7 +255,8 @@ extension Raft {
         }
         guard self.accept(append.entries, into: &effects) else { return effects.refuse(.contradictsCommitted) }
         let last = append.previous.index + UInt64(append.entries.count)
-        self.commit = max(self.commit, min(append.commit, self.settings.flaw == .commitPastLog ? .max : last))
+        self.commit = max(self.commit, min(append.commit, last))
+        if self.settings.planted(.commitPastLog) { self.commit = max(self.commit, append.commit) }
         self.matched = max(self.matched, last)
         // What is committed beyond this message may have been so with the help of what this replica lost.
         if append.commit > max(last, self.shortfall?.acknowledged ?? 0) { self.shortfall?.acknowledged = append.commit }
@@ -268,7 +269,9 @@ extension Raft {
     private mutating func accept(_ entries: [LogEntry], into effects: inout Effects) -> Bool {
         var rest = entries[...]
         while let entry = rest.first, let term = self.log.term(at: entry.index), entry.index <= self.log.last.index {
-            if term != entry.term, self.settings.flaw != .conflictIgnored { break }
+            var isSame = term == entry.term
+            if self.settings.planted(.conflictIgnored) { isSame = true }
+            guard isSame else { break }
             rest.removeFirst()
         }
         guard let first = rest.first else { return true }
@@ -278,7 +281,7 @@ extension Raft {
             truncateFrom = first.index
             self.log.truncate(from: first.index)
             precondition(self.log.last.index >= self.commit, "a committed entry was truncated: \(self)")
-            if self.settings.flaw != .truncatedConfigurationKept { self.history.truncate(from: first.index) }
+            self.forgetConfigurations(from: first.index)
         }
         for entry in rest {
             self.log.append(entry)

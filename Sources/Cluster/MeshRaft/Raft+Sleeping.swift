@@ -27,7 +27,8 @@ extension Raft {
                 self.renewed(place, stamp: stamp, at: now)
             }
         case .differs(let node):
-            guard let place = self.place(on: node), self.settings.flaw != .sleepersAlwaysRenewed else { return }
+            if self.settings.planted(.sleepersAlwaysRenewed) { return }
+            guard let place = self.place(on: node) else { return }
             if self.leadership?.followers[place].asleepSince != nil { self.rouse(at: now) }
             self.leadership?.followers[place].asleepSince = nil
         case .deposed(let term):
@@ -63,17 +64,19 @@ extension Raft {
     public mutating func wakeUp(hearing agreement: (NodeID) -> Agreement?) {
         guard let count = self.leadership?.followers.count else { return }
         for place in 0..<count {
-            guard self.leadership?.followers[place].asleepSince != nil || self.settings.flaw == .sleepersAlwaysRenewed,
-                let node = self.leadership?.followers[place].id.node, let agreement = agreement(node)
+            var isAsleep = self.leadership?.followers[place].asleepSince != nil
+            if self.settings.planted(.sleepersAlwaysRenewed) { isAsleep = true }
+            guard isAsleep, let node = self.leadership?.followers[place].id.node, let agreement = agreement(node)
             else { continue }
             self.renewedAsleep(place, stamp: agreement.stamp, at: agreement.at)
         }
     }
 
     private mutating func renewedAsleep(_ place: Int, stamp: Instant, at now: Instant) {
+        if self.settings.planted(.sleepersAlwaysRenewed) { return self.renewed(place, stamp: stamp, at: now) }
         // A group that fell asleep after the heartbeat was sent is not in its hash.
         let wasAsleep = self.leadership?.followers[place].asleepSince.map { $0 < stamp } ?? false
-        guard wasAsleep || self.settings.flaw == .sleepersAlwaysRenewed else { return }
+        guard wasAsleep else { return }
         self.renewed(place, stamp: stamp, at: now)
     }
 

@@ -50,11 +50,9 @@ extension Raft {
         let message = RaftMessage(
             group: self.group, incarnation: self.incarnation, from: self.id, to: receiver, term: self.term, body: body)
         var needed = self.durableTerm < self.term ? max(write, self.stateWrite) : write
-        switch (self.settings.flaw, body) {
-        case (.voteNotSynced, .voteRequest), (.voteNotSynced, .voteResponse): needed = 0
-        case (.acknowledgedBeforeSync, .appendResponse): needed = 0
-        default: break
-        }
+        if self.settings.planted(.voteNotSynced), case .voteRequest = body { needed = 0 }
+        if self.settings.planted(.voteNotSynced), case .voteResponse = body { needed = 0 }
+        if self.settings.planted(.acknowledgedBeforeSync), case .appendResponse = body { needed = 0 }
         if needed <= self.durableWrite {
             effects.list.append(.send(message))
         } else {

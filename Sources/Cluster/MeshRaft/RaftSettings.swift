@@ -70,8 +70,8 @@ public struct RaftSettings: Sendable {
     public var promotionGapMax: UInt64 = 64
 
     /// A planted bug, which proves that the simulator would notice it. Only tests and `meshsim` set it.
-    public var flaw: RaftFlaw?
-    /// False lets `flaw` pass the assertions, so that the simulator's own checks have to find it.
+    public var planted = Planted<RaftFlaw>()
+    /// False lets a planted bug pass the assertions, so that the simulator's own checks have to find it.
     public var checksInvariants = true
     public var buggify = Buggify.off
 

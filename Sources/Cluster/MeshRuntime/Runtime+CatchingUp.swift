@@ -83,7 +83,7 @@ extension Runtime {
         }
     }
 
-    /// The time that a member uses. Nil if it has none yet, or is too old to say.
+    /// The time that a member uses. Nil if it has none yet, or does not answer.
     public func agreedTime(of peer: NodeID) async -> UInt64? {
         try? await self.catchUpState(of: peer, within: Self.catchUpLinger).time
     }
@@ -123,20 +123,9 @@ extension Runtime {
     }
 
     private func fetch(from peer: NodeID) async -> Progress {
-        let isCurrent: Bool
-        do {
-            isCurrent = try await self.catchUpState(of: peer, within: Self.catchUpTimeout).isCurrent
-        } catch {
-            // An older member has no such service, and serves from the moment it joins.
-            isCurrent = (error as? MeshError)?.code == .notFound
-        }
+        let state = try? await self.catchUpState(of: peer, within: Self.catchUpTimeout)
         guard await self.definitionTable.fetch(from: peer, within: Self.catchUpTimeout) else { return .failed }
-        if self.gate.version < MeshVersion.entries,
-            let body = await self.ask(peer, .version, deadline: MonotonicClock.now + Self.catchUpTimeout),
-            let answer = try? VersionAnswer(decoding: body)
-        {
-            self.gate.learn(answer.version)
-        }
-        return .fetched(from: peer, isCurrent: isCurrent)
+        await self.learnVersion(from: peer, within: Self.catchUpTimeout)
+        return .fetched(from: peer, isCurrent: state?.isCurrent ?? false)
     }
 }

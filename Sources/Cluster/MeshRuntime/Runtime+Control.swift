@@ -34,7 +34,7 @@ extension Runtime {
             throw MeshError(
                 .unavailable, "\(name) did not send its log within \(self.configuration.listingTimeout)",
                 hint:
-                    "it may be down or run an older version: check 'meshnode members'; its log is also on "
+                    "it may be down: check 'meshnode members'; its log is also on "
                     + "its standard error", retryAfter: .seconds(1))
         }
         do {

@@ -26,7 +26,7 @@ extension Runtime {
     private func details(ofDeadLetters ids: [String]) async -> [String: DeadLetterView] {
         guard !ids.isEmpty else { return [:] }
         let alive = Set(self.members)
-        let holders = self.hasReliableActors ? self.possibleHolders.filter(alive.contains) : []
+        let holders = self.possibleHolders.filter(alive.contains)
         return await withTaskGroup(of: [DeadLetterView].self) { group in
             for node in Set(holders + [self.localNode]) {
                 group.addTask {

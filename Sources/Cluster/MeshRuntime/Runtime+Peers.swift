@@ -30,11 +30,6 @@ extension Runtime: PeerHandler {
             _ = self.transmit(PeerFrame(kind: .answer, correlation: number, body: body), to: node)
         }
         switch query {
-        case .actors(let prefix):
-            let deadline = MonotonicClock.now + self.configuration.listingTimeout
-            self.partitions.list(ActorQuery(prefix: prefix), limit: self.configuration.listingMax, until: deadline) {
-                if let listing = $0 { reply(listing.encoded(withDetails: false)) }
-            }
         case .partitions: reply(PartitionListing(partitions: self.partitions.status).encoded())
         // Whoever leads no longer says nothing.
         case .actor(let path): if let place = self.partitions.place(of: path) { reply(place.encoded()) }
@@ -42,7 +37,7 @@ extension Runtime: PeerHandler {
         case .adminRequest(let adminRequest): self.partitions.meta.grant(adminRequest) { reply($0.encoded()) }
         case .deadLetters(let query): self.partitions.answer(query) { reply($0.encoded()) }
         case .logs(let query): reply(self.journal.logs(query).encodedLogs())
-        case .version: reply(self.knownVersion.encoded())
+        case .version: reply(VersionAnswer(version: self.localVersion()).encoded())
         case .request(let service, let timeout, let body):
             self.services.received(request: body, for: service, timeout: timeout, number: number, from: node)
         case .notice(let service, let body): self.services.received(notice: body, for: service)

@@ -63,7 +63,8 @@ extension Runtime {
     /// What `apply` would return, judged by this node's copy of the definitions. Changes nothing.
     public func preview(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
         let origin = self.directory.localID
-        try await self.check(.define(definitions, origin: origin))
+        try self.check(.define(definitions, origin: origin))
+        try await self.awaitMesh()
         var table = self.definitionTable.snapshot
         return try table.apply(definitions, origin: origin).map {
             self.view(of: $0.applied, change: $0.change.rawValue)
@@ -82,14 +83,14 @@ extension Runtime {
     }
 
     private func change(_ command: MetaCommand, _ count: Int) async throws -> [DefinedVersion] {
-        try await self.check(command)
+        try self.check(command)
         guard case .defined(let versions) = try await self.grant(.change(command)), versions.count == count else {
             throw Self.senseless
         }
         return versions
     }
 
-    private func check(_ command: MetaCommand) async throws {
+    private func check(_ command: MetaCommand) throws {
         let adminRequest = AdminRequest.change(command)
         try adminRequest.validate()
         let size = QueryFrame.adminRequest(adminRequest).encoded().count
@@ -98,7 +99,6 @@ extension Runtime {
                 .tooLarge, "these definitions total \(size >> 10) KiB, which exceeds the size limit of a log entry",
                 hint: "apply them in parts")
         }
-        if command.needsExtensions { try await self.requireExtensions() }
     }
 
     private static let senseless = MeshError(

@@ -30,7 +30,7 @@ extension Runtime {
     /// To the leader of the path's partition, for as long as the client waits.
     private func submit(_ message: OutgoingMessage, want: Requests.Want) async throws -> Answer {
         try message.validate(isCall: want == .outcome)
-        if !self.gate.isOpen, self.installed.kind(at: message.path) != nil { try await self.requireExtensions() }
+        if !self.knowsMesh, self.installed.kind(at: message.path) != nil { try await self.awaitMesh() }
         let id = MessageID.drawn()
         let kind = want == .outcome ? Envelope.Kind.ask : message.isBatch ? .batch : .tell
         // A call nobody waits for any more need not run; a sent message waits as long as it must.

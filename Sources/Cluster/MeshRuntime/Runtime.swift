@@ -58,7 +58,7 @@ public final class Runtime: Sendable {
             storage: storage, directory: directory, requests: requests, logger: logger, send: link.send)
         self.definitionTable = definitions
         self.gate = VersionGate(storage: storage)
-        self.installed = InstalledExtensions(gate: self.gate)
+        self.installed = InstalledExtensions()
         let services = Services(directory: directory, installed: self.installed, requests: requests, send: link.send)
         self.services = services
         let node = PartitionNode(

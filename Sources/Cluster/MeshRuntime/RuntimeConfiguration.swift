@@ -24,7 +24,7 @@ public struct RuntimeConfiguration: Sendable {
     /// Milliseconds since 1970.
     public var wallClock: @Sendable () -> UInt64 = MeshAPI.wallClock
     /// For tests only.
-    public var flaw: PartitionFlaw?
+    public var planted = Planted<PartitionFlaw>()
     public var buggify = Buggify.off
 
     public init() {}

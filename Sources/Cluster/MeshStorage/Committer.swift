@@ -262,7 +262,7 @@ final class Committer {
             self.filed.others = flush.record
         }
         self.journal.release(through: min(self.filed.states, self.filed.others))
-        if StorageFlaw.current == .earlyRelease { self.journal.release(through: self.journal.last) }
+        if planted(.earlyRelease) { self.journal.release(through: self.journal.last) }
     }
 
     private func sweepNowAndThen(_ now: ContinuousClock.Instant) {

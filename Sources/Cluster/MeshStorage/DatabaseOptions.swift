@@ -42,7 +42,7 @@ internal import MeshCore
         unsafe rocksdb_options_set_disable_auto_compactions(options, isForReading ? 1 : 0)
         unsafe rocksdb_options_set_block_based_table_factory(options, byKey)
         unsafe Self.limitMemory(options, buffers: buffers)
-        if StorageFlaw.current != .wholeCompactions { unsafe Self.limitCompactions(options, reserve: reserve) }
+        unsafe Self.limitCompactions(options, reserve: reserve)
         unsafe Self.keepDiaryShort(options)
         unsafe rocksdb_options_set_create_if_missing(options, 1)
         unsafe rocksdb_options_set_create_missing_column_families(options, 1)
@@ -170,6 +170,7 @@ internal import MeshCore
     /// Sizes the files and levels so that one compaction takes at most about half of the reserve. By RocksDB's defaults
     /// it takes up to 1.6 GB.
     private static func limitCompactions(_ options: OpaquePointer, reserve: Int) {
+        if planted(.wholeCompactions) { return }
         let quarter = UInt64(max(reserve / 4, 1 << 20))
         // Level 0 is merged into the base level when it has this size too.
         unsafe rocksdb_options_set_max_bytes_for_level_base(options, quarter)

@@ -43,7 +43,7 @@ struct ActorWorkers: MeshService {
         }
         let active = view.actors.filter { $0.state != "idle" && !$0.path.hasPrefix("/meshnode/") }
         let paths = (active.filter { $0.depth > 0 } + active.filter { $0.depth == 0 }).prefix(Self.pathsMax).map(\.path)
-        guard !paths.isEmpty, self.mesh.meshVersion >= MeshVersion.reliableActors else { return view }
+        guard !paths.isEmpty else { return view }
         let request = JSON.encode(paths)
         let members = self.mesh.members.filter { !view.missing.contains(self.mesh.name(of: $0)) }
         let workers = await withTaskGroup(of: [String: String].self) { group in

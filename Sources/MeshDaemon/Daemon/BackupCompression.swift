@@ -1,6 +1,6 @@
 internal import CLZ4Frame
 
-// A backup file is one frame of LZ4's standard format, so `lz4 -d` turns it into what earlier releases read.
+// A backup file is one frame of LZ4's standard format, so `lz4 -d` turns it into an uncompressed backup.
 // `unsafe`: each context has one owner, and the library uses the buffers only during a call and is told their lengths.
 
 /// Compresses a stream piece by piece.

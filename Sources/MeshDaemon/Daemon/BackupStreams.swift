@@ -29,7 +29,7 @@ package final class BackupInput {
         return scan.report(of: file, with: kept)
     }
 
-    /// Backups of 0.3.0, and those of the HTTP API, are not compressed.
+    /// A backup may be uncompressed, as those of the HTTP API are.
     func file() throws -> BackupFile {
         var start = try self.read(BackupDecompressor.magic.count)[...]
         let decompressor =

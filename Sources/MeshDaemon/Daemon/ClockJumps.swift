@@ -42,7 +42,7 @@ final class ClockJumps: Sendable {
     init(directory: DataDirectory) {
         self.directory = directory
         (self.setbacks, self.setBack) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
-        // 0.5.0 saved no hold, and its time may be much older than its data.
+        // A time that was saved without a hold may be much older than the data.
         let saved = directory.savedHold == nil ? nil : directory.savedTime
         let hold = min(directory.savedHold ?? 0, Self.day)
         self.state = Mutex(State(saved: saved, holdEnd: MeshTime.uptime + hold))

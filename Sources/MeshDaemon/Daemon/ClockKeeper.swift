@@ -38,7 +38,7 @@ struct ClockKeeper {
             let peers = self.peers
             let own = MeshTime.systemOrigin
             if agreement.origin == nil {
-                // Earlier releases saved no time. Such a node has used its own clock so far, and keeps it in a tie.
+                // A node that resumes without a saved time has used its own clock so far, and keeps it in a tie.
                 let floor = saved == 0 && self.plan == .resume ? own.lowerBound : saved - MeshTime.uptime
                 agreement = await self.firstAgreement(own: own, with: peers, floor: floor)
             }

@@ -72,7 +72,6 @@ extension Daemon {
             BatchRun.kind: { _ in BatchRun.agent },
             Agent.caseKind: { try Agent(evaluating: $0) },
         ]) { APIKey.Source.file($0).peek() }
-        // During an upgrade, each run that waits for a worker takes room.
         let hub = WorkerHub(
             mesh: self.runtime, waitersMax: max(16, settings.activationsMax / 8),
             isFirstBoot: self.mesh.boot.epoch == 1, logger: Logger(label: "worker"))

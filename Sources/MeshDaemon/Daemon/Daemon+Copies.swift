@@ -50,7 +50,7 @@ extension Daemon {
 extension MeshNetwork {
     /// The refusals of the nodes that this one knows as members, from this boot or the last.
     ///
-    /// A mesh that 0.5.0 or earlier has restored shares the network id of its original, and refuses all of its nodes.
+    /// A restored mesh without a restore id shares the network id of its original, and refuses all of its nodes.
     func refusals(knowing state: NodeState) -> [NodeID: StreamRefusal] {
         self.refusedBy.filter { node, _ in
             self.name(of: node) != nil || state.unmet(besides: []).contains { $0.id == node }

@@ -33,7 +33,7 @@ extension Daemon {
         // The remembered members may have moved, and those that stopped before this node are not remembered.
         async let greeted: Void = self.network.greet(self.mesh.plan == .resume ? seeds : [])
         if !seeds.isEmpty, self.mesh.plan == .join {
-            try await self.network.join(seeds: seeds) { try self.checkMayJoin(seedSpeaking: $0) }
+            try await self.network.join(seeds: seeds)
             let id = JSONValue.string(self.mesh.identity.id.description)
             self.audit.note(AuditEntry(.memberJoined, self.configuration.name, details: ["id": id]))
             try await self.catchUp(workers, remembered: 0)
@@ -62,8 +62,7 @@ extension Daemon {
         let sources = try await self.runtime.catchUp(
             remembered: remembered, grace: Self.rejoinGrace, preferring: preferred)
         try await self.clock.untilAgreed()
-        // Without the version, a request to another member would wait for a mesh that may not be bootstrapped yet.
-        if self.runtime.meshVersion >= MeshVersion.partitionKeys { await workers.fetchReports(of: sources) }
+        await workers.fetchReports(of: sources)
     }
 
     private func untilJoined(within grace: Duration) async -> Bool {

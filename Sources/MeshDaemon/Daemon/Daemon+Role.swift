@@ -7,18 +7,6 @@ internal import MeshRuntime
 internal import MeshTransport
 
 extension Daemon {
-    /// A leader of 0.4 gives replicas to every node that it hears of, so a new node with `--no-replicas` stays outside.
-    ///
-    /// A seed's lowest protocol is that of its mesh. Before the bootstrap, it speaks all that its program knows.
-    func checkMayJoin(seedSpeaking protocols: ClosedRange<UInt8>) throws {
-        let isBootstrapped = protocols.lowerBound > ProtocolVersion.spoken.lowerBound
-        let version = isBootstrapped ? protocols.lowerBound : protocols.upperBound
-        guard self.configuration.declinesReplicas, version < ProtocolVersion.fifthRunFormat else { return }
-        throw MeshError(
-            .conflict, "a node with --no-replicas cannot join until every member is upgraded from 0.4",
-            hint: "finish the upgrade and start it again; 'meshnode members' on a member shows the versions")
-    }
-
     /// Logs what becomes of `--no-replicas`, since the mesh may delay or refuse it.
     func followRole() async throws {
         let local = self.mesh.identity.id

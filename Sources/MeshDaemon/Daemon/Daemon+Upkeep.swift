@@ -76,7 +76,7 @@ extension Daemon {
         let file = self.directory.path + "/purged"
         var purged = (try? FileIO.read(file, limit: 64)).map { String(decoding: $0, as: UTF8.self) }
         while (try? await Task.sleep(for: Self.erasurePollPeriod)) != nil {
-            guard self.runtime.supports(.erasures), let erasure = try? await memory.lastErasure(), erasure != purged
+            guard self.runtime.knowsMesh, let erasure = try? await memory.lastErasure(), erasure != purged
             else { continue }
             do {
                 try await Task.sleep(for: Self.purgeDelay)

@@ -82,6 +82,7 @@ package struct Daemon: Sendable {
         let lock = try directory.lock()
         try directory.requireKnownFormat()
         try directory.requireUsable()
+        try await directory.requireNoOlderMember(seeds: configuration.join.map(HostAndPort.init))
         // A start needs room, and the cache of an earlier process is of no use.
         if let disk = DiskRoom(of: directory.path), disk.free < disk.reserve {
             TreeCache.empty(at: directory.path + "/workspaces")
@@ -166,7 +167,8 @@ package struct Daemon: Sendable {
             directory: directory.database, node: mesh.identity.id, memory: configuration.memory.bytes,
             reserve: directory.reserve,
             tailBytesMax: partitions.shard.raft.tailBytesMax, mayLend: System.coreCount > 1)
-        try directory.record(.first)
+        // A node that its seeds refuse can still be started on their release.
+        try directory.record(mesh.plan == .join ? .first : .previous)
         self.state = NodeState(phase: mesh.plan == .create ? .ready : .joining)
 
         var network = MeshNetwork.Configuration(
@@ -392,7 +394,7 @@ package struct Daemon: Sendable {
             metrics: metrics, limits: limits, logger: Logger(label: "http"))
     }
 
-    /// Until every member is upgraded, a node can go back to the release before.
+    /// Lets the directory's format follow the mesh's version. Until that is `current`, a node can go back to 0.7.0.
     private func raiseFormat() async throws {
         // A disk that is full for a moment must not end the daemon.
         func record(_ format: DataDirectory.Format) async throws {
@@ -402,17 +404,11 @@ package struct Daemon: Sendable {
             }
             try self.directory.record(format)
         }
-        let formats: KeyValuePairs<UInt16, DataDirectory.Format> = [
-            MeshVersion.partitionKeys: .partitionKeys, MeshVersion.thirdRunFormat: .thirdRunFormat,
-            MeshVersion.fourthRunFormat: .fourthRunFormat, MeshVersion.fifthRunFormat: .fifthRunFormat,
-            MeshVersion.sixthRunFormat: .sixthRunFormat, MeshVersion.reliableActors: .reliableActors,
-        ]
-        for (version, format) in formats {
-            while self.runtime.meshVersion < version { try await Task.sleep(for: .milliseconds(100)) }
-            // A new member reaches all versions at once, and each write waits for the disk twice.
-            let reached = self.runtime.meshVersion
-            try await record(formats.last { $0.key <= reached }?.value ?? format)
-        }
+        while !self.runtime.knowsMesh { try await Task.sleep(for: .milliseconds(100)) }
+        // A new member reaches both versions at once, and each write waits for the disk twice.
+        if !self.runtime.supports(.currentFormats) { try await record(.previous) }
+        while !self.runtime.supports(.currentFormats) { try await Task.sleep(for: .milliseconds(100)) }
+        try await record(.current)
     }
 
     /// Where a reload looks for a token that is new.

@@ -20,7 +20,7 @@ extension DataDirectory {
 
     /// Behind the mesh's network id; before a checksum, against slips of the disk.
     func keys(of mesh: MeshID) throws -> MeshKeys? {
-        // Directories of the first version have only the token.
+        // A directory may have only the token.
         guard let secret = try self.keyring() else { return nil }
         do throws(WireError) {
             return try secret.withSpan { bytes throws(WireError) in try Self.keys(of: mesh.network, in: bytes) }

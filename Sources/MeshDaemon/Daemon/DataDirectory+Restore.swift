@@ -45,7 +45,7 @@ extension DataDirectory {
     ) async throws -> (report: BackupReport, input: BackupInput) {
         let lock = try self.lock()
         defer { withExtendedLifetime(lock) {} }
-        // A daemon of the first release would ignore the mark, and leave both tokens. The Helm chart writes only the admin's.
+        // Both tokens show that a daemon has served here despite the mark. The Helm chart writes only the admin's.
         let hasServed =
             try FileManager.default.fileExists(atPath: self.path + "/admin.token") && self.meshToken() != nil
         let isRetry = try !hasServed && FileIO.read(self.unusable, limit: 4096) == Array(Self.unfinishedRestore.utf8)
@@ -73,7 +73,7 @@ extension DataDirectory {
             defer { storage.close() }
             try await backup.install(on: identity.id, in: storage, paused: paused, showing: &scan)
         }
-        try self.record(.reliableActors)
+        try self.record(.current)
         _ = try self.raiseBootEpoch(mayBegin: true)
         try self.remember(members: MembersFile.encode([]))
         try self.retire(kept.all, besides: [])

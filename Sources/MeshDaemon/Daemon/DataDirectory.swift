@@ -126,7 +126,7 @@ package struct DataDirectory: Sendable {
     func rememberedMembers() throws -> [UInt8]? { try FileIO.read(self.file(.members), limit: 16 << 20) }
     func remember(members: [UInt8]) throws { try FileIO.replace(self.file(.members), with: members) }
 
-    /// Ids. They are not in `members`, which 0.4 must still read after a rollback.
+    /// The ids of the remembered members that ran with `--no-replicas`. The layout of `members` has no tags.
     var lentMembers: Set<String> {
         let text = try? Self.text(self.file(.lentMembers), limit: 16 << 20)
         return Set((text ?? "").split(separator: "\n").map(String.init))

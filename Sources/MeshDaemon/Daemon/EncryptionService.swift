@@ -52,8 +52,6 @@ struct EncryptionService: MeshService {
     /// Asks up to eight members, the preferred ones first. Returns whether one has answered.
     @discardableResult
     func fetchKeys(preferring preferred: [NodeID] = []) async -> Bool {
-        // Members of the release before have no such service.
-        guard self.mesh.supports(.encryptedWebhooks) else { return false }
         let others = self.mesh.members.filter { $0 != self.mesh.localNode && !preferred.contains($0) }
         let asked = (preferred + others.shuffled()).prefix(8)
         let told = await withTaskGroup(of: [UInt8]?.self) { group in

@@ -6,8 +6,7 @@ internal import Synchronization
 ///
 /// A replica must store whatever its leader accepts, so only the leaders can protect its reserve.
 final class FullMembers: Sendable {
-    /// The field by which a member asks all leaders to refuse new work. Earlier releases
-    /// look only at the key.
+    /// The field by which a member asks all leaders to refuse new work.
     static let halt = Label(AdvertisedField.full, "replicas")
 
     private let names = Mutex<[String]>([])

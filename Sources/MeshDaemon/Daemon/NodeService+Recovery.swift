@@ -39,7 +39,7 @@ extension NodeService: RecoveryControl {
         guard takenAt <= wallClock() + 60_000 else {
             throw MeshError(.invalidArgument, "the backup's time lies in the future", hint: "check the nodes' clocks")
         }
-        try await self.runtime.awaitSupport(of: .backupTimes)
+        try await self.runtime.awaitMesh()
         guard takenAt > self.runtime.time(of: .backup) ?? 0 else { return }
         _ = try await self.runtime.apply([MeshMark.backup.definition(at: takenAt)])
     }

@@ -2,7 +2,7 @@ import Foundation
 import MeshAPI
 import Testing
 
-/// Stored data was written by Foundation's encoder, and older nodes read with Foundation's decoder.
+/// Stored data may have been written by Foundation's encoder, and other programs read with Foundation's decoder.
 @Suite struct JSONCodingTests {
     private enum Command: Codable, Hashable {
         case stop

@@ -41,7 +41,7 @@ struct DatagramTests {
         return mesh.arrivals[before...].compactMap { arrival in
             guard case .datagram(let bytes, _, _) = arrival.delivery else { return nil }
             var reader = WireReader(bytes.raw)
-            guard let header = try? reader.packetHeader(spoken: ProtocolVersion.spoken),
+            guard let header = try? reader.packetHeader(spoken: ProtocolVersion.layouts),
                 let kind = try? reader.messageKind()
             else {
                 return nil
@@ -194,7 +194,26 @@ struct DatagramTests {
         #expect(mesh.nodes[0]?.boot(of: TestMesh.id(1))?.nonce == TestMesh.description(1).boot.nonce)
     }
 
-    @Test("versions outside of what this node speaks are refused", arguments: [0, 1, 2, 255] as [UInt8])
+    @Test("a datagram may begin with the layout or with a protocol", arguments: [6, 13, 14] as [UInt8])
+    func layout(version: UInt8) {
+        var mesh = self.pair()
+        #expect(!self.answers(to: self.packet(version: version) { self.ping(&$0) }, in: &mesh).isEmpty)
+        #expect(mesh.refusals.isEmpty)
+    }
+
+    @Test("all membership traffic begins with the layout, which 0.7.0 accepts")
+    func ownLayout() {
+        var mesh = self.pair()
+        mesh.run(for: .seconds(5))
+        let versions = mesh.arrivals.map { arrival in
+            switch arrival.delivery {
+            case .datagram(let bytes, _, _), .frame(let bytes, _, _): bytes[0]
+            }
+        }
+        #expect(Set(versions) == [6])
+    }
+
+    @Test("versions outside of what this node speaks are refused", arguments: [0, 1, 5, 15, 255] as [UInt8])
     func version(version: UInt8) {
         var mesh = self.pair()
         #expect(self.answers(to: self.packet(version: version) { self.ping(&$0) }, in: &mesh).isEmpty)

@@ -4,13 +4,10 @@ import Testing
 
 @Suite("Witnesses")
 struct WitnessTests {
-    /// Node 1 has only its stream to node 0, which speaks protocols up to `protocolMax`. It has run so for a minute.
-    private func mesh(protocolMax: UInt8) -> TestMesh {
+    /// Node 1 has only its stream to node 0. It has run so for a minute.
+    private func mesh() -> TestMesh {
         var mesh = TestMesh()
         for _ in 0..<4 { mesh.boot() }
-        var witness = TestMesh.description(0)
-        witness.protocols = witness.protocols.lowerBound...protocolMax
-        mesh.nodes[0] = Membership(local: witness, configuration: .lan, seed: 1, at: mesh.now)
         for node in 1..<4 { mesh.join(node, through: 0) }
         mesh.run(for: .seconds(5))
         mesh.loses = { $0 == 1 || $1 == 1 }
@@ -31,7 +28,7 @@ struct WitnessTests {
 
     @Test("one open stream keeps a member from suspicion, and no longer than it works")
     func oneStream() {
-        var mesh = self.mesh(protocolMax: ProtocolVersion.current)
+        var mesh = self.mesh()
         #expect(!mesh.changes.contains { $0.change.to != .alive })
         #expect(self.requests(to: 0, in: mesh) > 0)
         mesh.isCut = { $0 == 1 || $1 == 1 }
@@ -158,7 +155,7 @@ struct WitnessTests {
 
     @Test("a member that depends on its stream hears at once of a suspicion and of its refutation")
     func refutationOverStream() {
-        var mesh = self.mesh(protocolMax: ProtocolVersion.current)
+        var mesh = self.mesh()
         mesh.pause(3, for: .seconds(3))
         let isSuspected = mesh.run(for: .seconds(3)) { $0.state(of: 3, at: 0) == .suspect }
         mesh.run(for: .milliseconds(2))
@@ -166,10 +163,5 @@ struct WitnessTests {
         let isRefuted = mesh.run(for: .seconds(4)) { $0.state(of: 3, at: 0) == .alive }
         mesh.run(for: .milliseconds(2))
         #expect(isRefuted && mesh.state(of: 3, at: 1) == .alive)
-    }
-
-    @Test("a member of an older version is not asked")
-    func olderMember() {
-        #expect(self.requests(to: 0, in: self.mesh(protocolMax: ProtocolVersion.sixthRunFormat)) == 0)
     }
 }

@@ -114,7 +114,7 @@ private final class Seen: Sendable {
             let count = PartitionRules().keptReplyBytesMax + 1
             let long = OutgoingMessage(
                 path: path("/meshnode/echo/a"), body: Array(repeating: 1, count: count), idempotencyKey: "k")
-            try await eventually("the mesh has its version") { node.runtime.meshVersion == MeshVersion.entries }
+            try await eventually("the mesh has its version") { node.runtime.meshVersion == MeshVersion.current }
             let whole = try await node.runtime.call(long)
             #expect(whole.body.count == count)
             #expect(try await node.runtime.call(long).body == whole.body)

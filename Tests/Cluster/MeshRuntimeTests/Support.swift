@@ -37,7 +37,7 @@ final class TestMesh: Sendable {
     func boot(of node: NodeID) -> UInt64 { self.state.withLock { $0.boots[node] ?? 0 } }
 
     /// The version of log entries that a member is said to support.
-    func version(of node: NodeID) -> UInt16 { self.state.withLock { $0.versions[node] ?? MeshVersion.entries } }
+    func version(of node: NodeID) -> UInt16 { self.state.withLock { $0.versions[node] ?? MeshVersion.current } }
 
     func setVersion(_ version: UInt16, of node: NodeID) {
         self.state.withLock { state in

@@ -108,7 +108,7 @@ final class ClusterProcess: PausableProcess {
             node: id, life: epoch, settings: setup.settings,
             makers: .init(state: { _ in MetaState() }, lead: { _, _ in CommandLead() }), seed: random.next())
         self.controller = PlacementController(
-            local: id, placement: setup.placement, replicas: 3, seed: random.next(), flaw: setup.rules.flaw)
+            local: id, placement: setup.placement, replicas: 3, seed: random.next(), planted: setup.rules.planted)
         self.placer = ActivationPlacer(local: id)
         self.residences = Residences(host: host, configuration: setup.runtime)
         self.turns = SimulatedTurns(random: random.split())
@@ -155,7 +155,7 @@ struct NodeSetup: Sendable {
         self.settings = scenario.settings(of: plan)
         self.limits = scenario.limits
         self.runtime.workersMax = scenario.programsMax
-        self.runtime.flaw = scenario.partitionFlaw
+        self.runtime.planted = Planted(scenario.partitionFlaw)
         self.runtime.backoff = .milliseconds(200) ... .seconds(2)
         (self.settings.raft.buggify, self.limits.buggify, self.runtime.buggify) = (buggify, buggify, buggify)
     }

@@ -89,7 +89,7 @@ public struct ClusterScenario: Sendable {
         limits.placementTimeout = .seconds(1)
         limits.hostCheckInterval = .milliseconds(300)
         limits.tickInterval = .seconds(5)
-        limits.flaw = self.partitionFlaw
+        limits.planted = Planted(self.partitionFlaw)
         guard self.hasMethods else { return limits }
         limits.arrivalBytesMax = 16 << 10
         limits.windowMax = 8
@@ -105,7 +105,7 @@ public struct ClusterScenario: Sendable {
         rules.keyRetention = 30 * 60_000
         rules.idleActorsInMemory = self.isRoomy ? 64 : 4
         rules.recentOutcomeBytes = 16 << 10
-        rules.flaw = self.partitionFlaw
+        rules.planted = Planted(self.partitionFlaw)
         rules.checksInvariants = self.partitionFlaw == nil || self.stopsAtFlaw
         return rules
     }

@@ -205,8 +205,6 @@ struct SimulatedKinds: ActorKinds {
             backoff: Backoff(.exponential(thousandths: 2000), first: .milliseconds(200), max: .seconds(3)))
     ])
 
-    let usesReliableActors = true
-
     func isInline(_ path: ActorPath) -> Bool { path.isReserved || ChainActor(path)?.manner == .inline }
 
     func kind(of path: ActorPath) throws(MeshError) -> ActorKind {

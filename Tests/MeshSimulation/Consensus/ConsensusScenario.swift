@@ -88,7 +88,7 @@ public struct ConsensusScenario: Sendable {
 
     var settings: RaftSettings {
         var settings = RaftSettings()
-        settings.flaw = self.flaw
+        settings.planted = Planted(self.flaw)
         settings.checksInvariants = self.flaw == nil || self.stopsAtFlaw
         // As on a node.
         settings.grid = .milliseconds(25)

@@ -16,7 +16,7 @@ public struct DeadLetterView: Codable, Sendable {
     /// When it was given up, in milliseconds since 1970.
     public var at: UInt64
     public var bytes: UInt64
-    /// `tell`, `ask`, `timer`, `reply` or `failure`. These three are nil in a list from a member that is not upgraded.
+    /// `tell`, `ask`, `timer`, `reply` or `failure`. These three are nil if the partition's leader did not send the details.
     public var kind: String?
     public var method: String?
     public var replayable: Bool?

@@ -100,7 +100,7 @@ public struct MemberView: Codable, Sendable {
     public var boot_epoch: UInt64
     /// Smoothed; nil until measured, and for the node itself.
     public var rtt_ms: Double?
-    /// `udp`, or `stream` where datagrams to the member are lost while its stream works; nil from an older node.
+    /// `udp`, or `stream` where datagrams to the member are lost while its stream works.
     public var path: String?
     public var zone: String
     public var version: String
@@ -111,9 +111,9 @@ public struct MemberView: Codable, Sendable {
     /// As the member last told; nil if it has not yet.
     public var actors: Int?
     public var mailbox_depth: Int?
-    /// `held`, or with `--no-replicas` also `pending`, `handing_over` or `none`; nil from an older node, and in events.
+    /// `held`, or with `--no-replicas` also `pending`, `handing_over` or `none`; nil in events.
     public var replicas: String?
-    /// Whether every group in which it votes keeps a quorum without it. Only for running members, after an upgrade has ended.
+    /// Whether every group in which it votes keeps a quorum without it. Only for running members.
     public var can_be_lost: Bool?
 
     public init(
@@ -267,19 +267,5 @@ public struct DefinitionView: Codable, Sendable {
         let plurals =
             [singular + "s", singular + "es"] + (singular.hasSuffix("y") ? ["\(singular.dropLast())ies"] : [])
         return ([singular] + plurals).contains(word.lowercased())
-    }
-
-    /// A node of the first release sends no `kind`.
-    public init(from decoder: any Decoder) throws {
-        let fields = try decoder.container(keyedBy: CodingKeys.self)
-        self.init(
-            kind: try fields.decodeIfPresent(String.self, forKey: .kind) ?? "Actor",
-            name: try fields.decode(String.self, forKey: .name), path: try fields.decode(String.self, forKey: .path),
-            version: try fields.decode(UInt64.self, forKey: .version),
-            origin: try fields.decode(String.self, forKey: .origin),
-            change: try fields.decode(String.self, forKey: .change),
-            source: try fields.decode(String.self, forKey: .source))
-        self.key = try fields.decodeIfPresent(String.self, forKey: .key)
-        self.warnings = try fields.decodeIfPresent([String].self, forKey: .warnings)
     }
 }

@@ -63,16 +63,10 @@ public struct ActivationPool: Hashable, Sendable {
 public protocol ActorKinds: Sendable {
     /// Throws `notFound` if nobody does.
     func kind(of path: ActorPath) throws(MeshError) -> ActorKind
-    /// Whether the log may hold commands that need `MeshVersion.extensions`.
-    var usesExtensions: Bool { get }
-    /// Whether the log may hold commands that need `MeshVersion.reliableActors`.
-    var usesReliableActors: Bool { get }
     /// No timer fires meanwhile.
     var isPaused: Bool { get }
 }
 
 extension ActorKinds {
-    public var usesExtensions: Bool { false }
-    public var usesReliableActors: Bool { false }
     public var isPaused: Bool { false }
 }

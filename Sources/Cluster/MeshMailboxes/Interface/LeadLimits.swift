@@ -97,7 +97,7 @@ public struct LeadLimits: Sendable {
     public var tickInterval = Duration.seconds(60)
 
     /// For tests only.
-    public var flaw: PartitionFlaw?
+    public var planted = Planted<PartitionFlaw>()
     public var buggify = Buggify.off
 
     public init() {}

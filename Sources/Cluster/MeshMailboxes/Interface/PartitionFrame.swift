@@ -10,7 +10,7 @@ public enum PartitionFrame: Hashable, Sendable {
         public var session: Enqueue.Request?
         public var delivery: MessageRequest.Delivery
         public var isRetry: Bool
-        /// See `MessageRequest.isSentAsRead`. It needs protocol 13.
+        /// See `MessageRequest.isSentAsRead`.
         public var isSentAsRead: Bool
         /// For how long the sender waits for the answer.
         public var waitLimit: Duration

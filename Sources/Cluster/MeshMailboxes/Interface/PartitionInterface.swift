@@ -24,7 +24,7 @@ public enum PartitionRequest: Sendable {
     indirect case delivery(OutboxDelivery, from: Requester)
     case delivered(DeliveryAnswer)
     case deadLetters(DeadLetterCommand, Requester)
-    /// Deletes an actor's timers, waiting messages and state. It needs `MeshVersion.extensions`.
+    /// Deletes an actor's timers, waiting messages and state.
     case erase(ActorPath, Requester)
     indirect case repair(ActorPath, ActorRepair, Requester)
     /// Whether each turn of this actor is announced with `LeadNote.changed`. The next lead does not know of it.

@@ -54,7 +54,7 @@ public struct TurnOrder: Hashable, Sendable {
     public var state: [StorageEntry]?
     /// A host that is silent for longer loses the activation; it says `renewed` if the turn takes longer.
     public var limit: Duration
-    /// Nil unless the message is durable, its kind is not inline, and the mesh uses `MeshVersion.reliableActors`.
+    /// The message's try, from which a handler derives idempotency keys. Nil for inline actors and ephemeral messages.
     public var messageTry: MessageTry?
     public var basis = Basis.committed
     /// A read-only method, which may change nothing except by a migration. It is ephemeral, but may be repeated.
@@ -135,12 +135,6 @@ public struct TurnResult: Hashable, Sendable {
         self.letters = letters
         self.timers = timers
         self.events = events
-    }
-
-    /// Only nodes with `MeshVersion.reliableActors` can read it.
-    public var needsReliableActors: Bool {
-        self.letters.contains { $0.envelope.callbacks != nil }
-            || self.timers.contains { if case .setIfAbsent = $0 { true } else { false } }
     }
 
     /// Nobody but the requester can tell that the turn was ever run.

@@ -33,7 +33,9 @@ extension PartitionLead {
 
     mutating func lookedUp(_ key: Fingerprint, of path: ActorPath, isKnown: Bool) {
         guard let slot = self.slots[path] else { return }
-        if isKnown, self.limits.flaw != .knownKeyRunsEarly {
+        var isKnown = isKnown
+        if self.limits.planted(.knownKeyRunsEarly) { isKnown = false }
+        if isKnown {
             self.storeCalls(of: path, slot)
         } else {
             self.intake.noteNew(key)

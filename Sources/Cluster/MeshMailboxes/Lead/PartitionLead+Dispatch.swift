@@ -61,7 +61,7 @@ extension PartitionLead {
             if slot.pausedUntil != until { self.pause(path, until: until) }
             return self.restIfLive(path, at: context.now, into: &effects)
         }
-        if slot.awaitsFailure(self.limits.flaw) || self.isHeldBack(path, over: state)
+        if self.awaitsFailure(slot) || self.isHeldBack(path, over: state)
             || self.buryIfUnburied(next, at: path, over: state, at: context.now)
         {
             return self.restIfLive(path, at: context.now, into: &effects)
@@ -160,7 +160,7 @@ extension PartitionLead {
     private func messageTry(
         of source: TurnSource, _ kind: ActorKind, at path: ActorPath, over state: PartitionState
     ) -> MessageTry? {
-        guard !kind.isInline, !source.isEphemeral, self.kinds.usesReliableActors else { return nil }
+        guard !kind.isInline, !source.isEphemeral else { return nil }
         // A call of a method must have the same try before and after it is stored.
         let noOffset = MailboxOffset(rawValue: 0)
         guard case .waiting(let message) = source else { return MessageTry(offset: noOffset, errors: 0) }
@@ -227,7 +227,8 @@ extension PartitionLead {
             self.intake.leaveSlot(arrival, isEphemeral: false)
             guard !kind.isInline else { break }
             slot.ranEphemeral = false
-            if self.limits.flaw != .seenCallDenied { self.callers.noteSeen(arrival.id) }
+            if self.limits.planted(.seenCallDenied) { break }
+            self.callers.noteSeen(arrival.id)
         case .ephemeral(let arrival):
             if arrival.isRead { _ = slot.waitingReads.popFirst() } else { _ = slot.ephemerals.popFirst() }
             self.intake.leaveSlot(arrival, isEphemeral: true)
@@ -291,8 +292,14 @@ extension PartitionLead {
         guard self.mayRunAtOnce(arrival, slot, isIdle: slot.tail.next(in: record) == nil) else { return false }
         guard slot.kind.isInline || slot.isInStoreQueue else { return false }
         return (self.mayBeginTurns || self.isLeftToHeir(slot)) && slot.pausedUntil == nil
-            && !slot.awaitsFailure(self.limits.flaw) && !self.outbox.watches(arrival.letter.path)
+            && !self.awaitsFailure(slot) && !self.outbox.watches(arrival.letter.path)
             && slot.arrivals.count <= self.limits.arrivalsPerActorMax && !self.isErasing(arrival.letter.path)
+    }
+
+    /// Nothing that came later may overtake a message that failed.
+    private func awaitsFailure(_ slot: LeadSlot) -> Bool {
+        if self.limits.planted(.failureOvertaken) { return false }
+        return slot.failing > 0
     }
 
     /// A call is answered sooner if the leaving leader does not log it. A send must not wait for the next leader,
@@ -389,9 +396,6 @@ extension PartitionLead {
 }
 
 extension LeadSlot {
-    /// Nothing that came later may overtake a message that failed.
-    fileprivate func awaitsFailure(_ flaw: PartitionFlaw?) -> Bool { self.failing > 0 && flaw != .failureOvertaken }
-
     /// Whether every earlier message has had its turn, and none of them is about to be retried.
     fileprivate func isAtHead(_ source: TurnSource, of record: ActorRecord?) -> Bool {
         switch source {

@@ -39,8 +39,7 @@ extension PartitionLead {
         case .answer where !source.envelope.isErrorHeard && !slot.kind.isSystem:
             // The handler works, so the actor neither pauses nor backs off.
             slot.failures = 0
-            let disposition: Failure.Disposition = self.kinds.usesReliableActors ? .unheardError : .deadLetter
-            self.fail(source, at: path, error, disposition, pause: .zero, isUnheardError: true, at: context.now)
+            self.fail(source, at: path, error, .unheardError, pause: .zero, isUnheardError: true, at: context.now)
         case .answer:
             self.noteIfUnheard(error, about: source, at: path, into: &effects)
             self.commit(
@@ -48,7 +47,7 @@ extension PartitionLead {
                 into: &effects)
         case .retry(let pause):
             let wait = UInt64(clamping: pause.nanoseconds / 1_000_000)
-            let isError = !failure.endsActivation && self.kinds.usesReliableActors
+            let isError = !failure.endsActivation
             self.fail(source, at: path, error, .retry(after: wait, isError: isError), pause: pause, at: context.now)
         case .deadLetter(let pause):
             let told = error.afterLastAttempt("it was tried \(attempt) times and is a dead letter now")
@@ -76,7 +75,9 @@ extension PartitionLead {
             path: path, activation: self.slots[path]?.activation?.id, error: error, disposition: disposition,
             pause: pause, isUnheardError: isUnheardError)
         // From now on, and until the log knows of it, no later message of the same sender runs before this one.
-        if self.limits.flaw != .failureOvertaken, !isUnheardError { self.pause(path, until: now + pause) }
+        var pausesActor = !isUnheardError
+        if self.limits.planted(.failureOvertaken) { pausesActor = false }
+        if pausesActor { self.pause(path, until: now + pause) }
         switch source {
         case .waiting(let message):
             self.slots[path]?.failing += 1

@@ -7,8 +7,8 @@ extension PartitionLead {
     /// Every acknowledged message is in the mailbox by now, or has had its turn. The read waits behind those alone.
     mutating func takeRead(_ letter: Letter, _ slot: LeadSlot, over state: PartitionState) {
         let arrival = Arrival(letter: letter, session: nil, isRetry: false, isRead: true)
-        let lanes =
-            state.actor(letter.path)?.lanes.filter { !$0.isEmpty && self.limits.flaw != .readOvertakesSends } ?? []
+        var lanes = state.actor(letter.path)?.lanes.filter { !$0.isEmpty } ?? []
+        if self.limits.planted(.readOvertakesSends) { lanes = [] }
         self.tally.accepted += 1
         self.intake.enterSlot(arrival, isEphemeral: true)
         slot.waitingReads.append((arrival, lanes.map { MailboxOffset($0.priority, $0.next) }))
@@ -43,7 +43,7 @@ extension PartitionLead {
     }
 
     private func mayActNow(in context: LeadContext) -> Bool {
-        if self.limits.flaw == .readsUnconfirmed { return true }
+        if self.limits.planted(.readsUnconfirmed) { return true }
         return context.leaseEnd.map { $0 > context.now } ?? false
     }
 

@@ -43,9 +43,9 @@ extension PartitionLead {
             slot.storeAt = context.now + self.limits.unstoredMax
             guard let next = slot.running.first else { return }
             slot.turnBegan = context.now
-            if !isValid && self.limits.flaw != .turnsKeptAfterFault
-                || self.isOutdated(next, slot, state.actor(path), in: context)
-            {
+            var followsFault = !isValid
+            if self.limits.planted(.turnsKeptAfterFault) { followsFault = false }
+            if followsFault || self.isOutdated(next, slot, state.actor(path), in: context) {
                 self.discardRunning(of: path, isCharged: end.isCharged, into: &effects)
             }
         }

@@ -29,7 +29,7 @@ extension PartitionLead {
         }
         self.callers.add(request, accepted: .no, at: context.now)
         self.take(request, slot, over: state, at: context.now, into: &effects)
-        if self.limits.flaw == .acknowledgedBeforeCommit { self.callers.accept(id, into: &effects) }
+        if self.limits.planted(.acknowledgedBeforeCommit) { self.callers.accept(id, into: &effects) }
         if case .ephemeral = request.delivery, request.letter.envelope.kind != .ask {
             // In hand is all that was asked for.
             self.callers.accept(id, into: &effects)
@@ -133,7 +133,7 @@ extension PartitionLead {
             return
         }
         self.intake.take(arrival)
-        if self.limits.flaw == .sendOvertakesCalls, request.letter.envelope.kind == .tell {
+        if self.limits.planted(.sendOvertakesCalls), request.letter.envelope.kind == .tell {
             return self.enqueue(arrival, slot)
         }
         self.intake.enterSlot(arrival, isEphemeral: false)

@@ -130,8 +130,7 @@ extension PartitionLead {
             self.stepOutbox(.read(read, answers.first ?? []), over: state, at: context.now, into: &effects)
         case .erasure(let path): self.readForErasure(of: path, number, answers, over: state, into: &effects)
         case .timers:
-            self.stepTimers(
-                .read(answers.first ?? [], coalesces: self.kinds.usesExtensions), at: context.now, into: &effects)
+            self.stepTimers(.read(answers.first ?? []), at: context.now, into: &effects)
         case .keys(let refused):
             self.callers.lookedUp(refused, answers, over: state, beside: self.intake, into: &effects)
             self.lookUpRefused(into: &effects)

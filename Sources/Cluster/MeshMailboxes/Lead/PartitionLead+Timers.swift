@@ -5,7 +5,7 @@ extension PartitionLead {
     var mayFireTimers: Bool { self.mayBeginTurns && !self.kinds.isPaused }
 
     /// The node's own actors expect stale ticks, so their timers need no record of them.
-    func tracksTicks(of kind: ActorKind) -> Bool { !kind.isInline && !kind.isSystem && self.kinds.usesReliableActors }
+    func tracksTicks(of kind: ActorKind) -> Bool { !kind.isInline && !kind.isSystem }
 
     mutating func stepTimers(_ input: TimerWatch.Input, at now: Instant, into effects: inout Effects) {
         var wanted: [TimerWatch.Effect] = []

@@ -148,7 +148,7 @@ extension PartitionLead {
         }
         if let reply = self.reply(to: envelope, from: path, outcome) { letters.append(reply) }
         self.callers.mayTakeEffect(envelope.message.id)
-        if self.limits.flaw == .answeredBeforeCommit {
+        if self.limits.planted(.answeredBeforeCommit) {
             self.callers.finish(envelope.message.id, outcome, into: &effects)
         }
         let turn = Turn(
@@ -166,8 +166,7 @@ extension PartitionLead {
     /// Whether a long reply goes into the log, so that a repeated request gets it. It must fit into its turn's entry.
     private func keepsWhole(_ result: TurnResult, of source: TurnSource, at path: ActorPath, _ slot: LeadSlot) -> Bool {
         let envelope = source.envelope
-        guard result.reply.count > keptReplyBytesMax, envelope.message.idempotency != nil, !slot.kind.isSystem,
-            self.kinds.usesReliableActors
+        guard result.reply.count > keptReplyBytesMax, envelope.message.idempotency != nil, !slot.kind.isSystem
         else { return false }
         var bytes = result.reply.count + result.bodyByteCount + result.nameByteCount(at: path)
         if envelope.replyTo != nil { bytes += result.reply.count + (envelope.callbacks?.onReply?.count ?? 0) }

@@ -140,7 +140,7 @@ public struct TurnWindow: Hashable, Sendable {
 // Version, number of turns, timers, holder, lanes, trials, [ticks].
 extension ActorRecord {
     private static let formatVersion: UInt8 = 1
-    /// Adds `Trial.errors`. It is written only if there are any, which needs `MeshVersion.reliableActors`.
+    /// Adds `Trial.errors`. It is written only if there are any.
     private static let formatVersionWithErrors: UInt8 = 2
 
     public func encoded() -> [UInt8] {

@@ -1,6 +1,6 @@
 public import MeshCore
 
-/// What the sender of a message wants back with its outcome. It needs `MeshVersion.reliableActors`.
+/// What the sender of a message wants back with its outcome.
 ///
 /// The callbacks travel with the message, so the sender stores nothing while it waits. The mesh does not read them.
 public struct Callbacks: Hashable, Sendable {

@@ -103,13 +103,13 @@ public struct Release: Hashable, Sendable {
 public struct Failure: Hashable, Sendable {
     public enum Disposition: Hashable, Sendable {
         /// It stays where it is, and nobody tries it for so many milliseconds.
-        /// With `isError`, the handler has answered with an error. That needs `MeshVersion.reliableActors`.
+        /// With `isError`, the handler has answered with an error.
         case retry(after: UInt64, isError: Bool = false)
         case deadLetter
         /// The handler answered with an error, and no sender waits for it. The message becomes a dead letter under a
-        /// quota of its own. It needs `MeshVersion.reliableActors`.
+        /// quota of its own.
         case unheardError
-        /// A dead letter that never gives way to newer ones. It needs `MeshVersion.reliableActors`.
+        /// A dead letter that never gives way to newer ones.
         case keptDeadLetter
         /// Its deadline has passed. If it was never tried, its idempotency key is free again: of one that was, nobody knows what it
         /// has done outside of the mesh.
@@ -178,14 +178,12 @@ public struct OutboxAck: Hashable, Sendable {
 
 /// It is past due by the clocks of a quorum.
 public struct TimerFired: Hashable, Sendable {
-    /// All but `post` need `MeshVersion.extensions`.
     public enum Effect: Hashable, Sendable {
         /// Queues the timer's message.
         case post
         /// Queues it unless the timer's previous message is still in the mailbox.
         case coalesce
-        /// Like `coalesce`, but a later change of the timer takes the message back. It needs
-        /// `MeshVersion.reliableActors`.
+        /// Like `coalesce`, but a later change of the timer takes the message back.
         case track
         /// Removes the timer without a message, whether or not it is due.
         case discard

@@ -1,4 +1,4 @@
-internal import MeshCore
+public import MeshCore
 
 /// The numbers that applying depends on. All replicas must have the same, so a change is a new version of log entries; they
 /// are no settings of a node.
@@ -31,7 +31,7 @@ public struct PartitionRules: Sendable {
     public var recentOutcomeBytes = 1 << 20
 
     /// For tests only.
-    public var flaw: PartitionFlaw?
+    public var planted = Planted<PartitionFlaw>()
     /// False lets a flaw pass the assertions, so that the simulator's own checks have to find it.
     public var checksInvariants = true
 

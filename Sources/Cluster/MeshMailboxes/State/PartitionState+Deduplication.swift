@@ -122,7 +122,7 @@ extension PartitionState {
     /// only the log decides.
     mutating func passTime(by milliseconds: UInt32, to wallClock: UInt64) {
         self.totals.logTime += UInt64(milliseconds)
-        if self.rules.flaw == .timeJumps { self.totals.logTime = max(self.totals.logTime, wallClock) }
+        if self.rules.planted(.timeJumps) { self.totals.logTime = max(self.totals.logTime, wallClock) }
         let now = self.totals.logTime
         for _ in 0..<self.rules.pagesPerEntry where self.totals.firstKeyPage < self.totals.nextKeyPage {
             let end = now + self.rules.haste(withKeys: self.totals.idempotencyKeys)

@@ -64,7 +64,8 @@ extension PartitionState {
             precondition(wasThere, "message \(consumption.offset) of \(path) does not wait")
             return before - actor.byteCount
         }
-        if self.rules.flaw != .failedBytesCounted { self.totals.messageBytes -= bytes }
+        if self.rules.planted(.failedBytesCounted) { self.totals.messageBytes += bytes }
+        self.totals.messageBytes -= bytes
         self.finish(consumption, of: path)
     }
 

@@ -36,11 +36,9 @@ extension PartitionState {
 
     /// Pages of idempotency keys that these entries may forget.
     private func addPages(afterEntries count: Int, elapsed: UInt64, to needs: inout Needs) {
-        if let expires = self.firstPageExpires, expires > self.totals.logTime + elapsed,
-            self.rules.flaw != .timeJumps
-        {
-            return
-        }
+        var logTime = self.totals.logTime + elapsed
+        if self.rules.planted(.timeJumps) { logTime = .max }
+        if let expires = self.firstPageExpires, expires > logTime { return }
         let first = self.totals.firstKeyPage
         // One more than may go: the one that is first then.
         let end = min(self.totals.nextKeyPage, first + UInt64(count * self.rules.pagesPerEntry) + 1)
@@ -49,6 +47,8 @@ extension PartitionState {
 
     public mutating func learn(_ key: [UInt8], _ value: [UInt8]?) throws(WireError) {
         let kind = try PartitionKeys.kind(of: key)
+        if self.rules.planted(.sessionsForgotten), kind == .session { return }
+        if self.rules.planted(.keysForgotten), kind == .idempotencyKey { return self.buffer.learn(key, nil) }
         switch (kind, value) {
         case (.idleActor, let value):
             let path = try PartitionKeys.actor(of: key)
@@ -60,8 +60,6 @@ extension PartitionState {
             guard record.isBusy else { throw WireError(.invalidValue, at: 0) }
             self.actors.learn(try PartitionKeys.actor(of: key), record, isBusy: true)
         case (.totals, let value?): self.totals = try PartitionTotals(decoding: value)
-        case (.session, _) where self.rules.flaw == .sessionsForgotten: break
-        case (.idempotencyKey, _) where self.rules.flaw == .keysForgotten: self.buffer.learn(key, nil)
         case (.session, let value?):
             self.sessions.learn(
                 try key.afterKind { reader throws(WireError) in try reader.sessionID() }, try .init(decoding: value))

@@ -1,3 +1,4 @@
+internal import MeshCore
 internal import MeshRaft
 
 // From partition to partition: each message gets a number when the turn that sends it is applied, and is taken once.
@@ -42,7 +43,7 @@ extension PartitionState {
         return OutboxNumber(destination: destination, number: number, bytesThrough: bytesThrough)
     }
 
-    /// For a flaw.
+    /// The planted bug `numbersBeforeApply`.
     mutating func skipNumbers(of letters: [OutgoingLetter]) {
         for outgoing in letters where self.outboxes[outgoing.destination] != nil {
             self.outboxes[outgoing.destination]?.next += 1
@@ -75,7 +76,8 @@ extension PartitionState {
             stream.expects = max(stream.expects, delivery.first)
         }
         guard delivery.first <= stream.expects else { return .gap(expects: stream.expects) }
-        let repeats = self.rules.flaw == .repeatsTaken ? 0 : Int(clamping: stream.expects - delivery.first)
+        var repeats = Int(clamping: stream.expects - delivery.first)
+        if self.rules.planted(.repeatsTaken) { repeats = 0 }
         let fresh = delivery.letters.dropFirst(repeats)
         for letter in fresh { self.postFromActor(letter, of: &entry) }
         stream.expects += UInt64(fresh.count)

@@ -14,7 +14,8 @@ extension PartitionState {
             // An actor that renews a periodic timer in each turn would otherwise lose every tick.
             if let old, Schedule.haveSamePeriod(old.schedule, schedule) { return nil }
         }
-        guard let tick, self.actors[path].hasRoomForGap, self.rules.flaw != .canceledTickKept else { return nil }
+        if self.rules.planted(.canceledTickKept) { return nil }
+        guard let tick, self.actors[path].hasRoomForGap else { return nil }
         self.drop(Consumption(offset: tick.offset, byteCount: tick.byteCount, id: MessageID(high: 0, low: 0)), of: path)
         return tick.offset
     }
@@ -44,7 +45,9 @@ extension PartitionState {
         guard let record = self.timer(fired.timer, of: fired.path),
             record.occurrence == fired.occurrence || fired.effect == .discard
         else { return .gone }
-        if self.rules.flaw != .timersStayArmed { self.disarm(fired.timer, record, of: fired.path) }
+        var disarms = true
+        if self.rules.planted(.timersStayArmed) { disarms = false }
+        if disarms { self.disarm(fired.timer, record, of: fired.path) }
         guard fired.effect != .discard else { return .gone }
         switch record.content {
         case .delayed(let envelope): self.post(Letter(fired.path, envelope), of: &entry)

@@ -20,7 +20,8 @@ extension PartitionState {
             // One that waits for another attempt has to go first.
             if !counted { return .exhausted(actor.trials.first?.offset ?? head) }
         }
-        let token = self.rules.flaw == .tokenReused ? actor.token ?? entry.token : entry.token
+        var token = entry.token
+        if self.rules.planted(.tokenReused) { token = actor.token ?? token }
         assert(
             actor.token.map { $0 < token } ?? true || !self.rules.checksInvariants,
             "the new fencing token \(token) of \(path) is not greater than the last")
@@ -50,13 +51,7 @@ extension PartitionState {
         }
         let token = self.token(of: turn, entry)
         var actor = self.actors[turn.path]
-        if self.rules.flaw != .staleTurnApplied {
-            guard let holder = actor.holder, holder.token == token, !holder.hasEnded else {
-                return .refused(.staleToken(current: actor.token))
-            }
-            guard holder.turns.isFresh(turn.number) || self.rules.flaw == .reentrantTurnRepeated && turn.isReentrant
-            else { return .refused(.repeated) }
-        }
+        if let refusal = self.fencingRefusal(of: turn, under: token, by: actor) { return .refused(refusal) }
         let bytesBefore = actor.byteCount
         if let refusal = self.refusal(of: turn, by: &actor) {
             self.end(turn, entry)
@@ -81,7 +76,7 @@ extension PartitionState {
 
     /// The turn was not applied, so its activation goes on from what did not happen. Nothing more of it may count.
     mutating func end(_ turn: Turn, _ entry: AppliedEntry) {
-        if self.rules.flaw == .numbersBeforeApply { self.skipNumbers(of: turn.outbox) }
+        if self.rules.planted(.numbersBeforeApply) { self.skipNumbers(of: turn.outbox) }
         guard self.actors[turn.path].token == self.token(of: turn, entry) else { return }
         self.actors.change(turn.path) { $0.holder?.hasEnded = true }
     }
@@ -93,13 +88,23 @@ extension PartitionState {
         }
     }
 
+    /// Why the turn is fenced off: its activation has ended, or it was applied before. Nil if neither holds.
+    private func fencingRefusal(of turn: Turn, under token: FencingToken, by actor: ActorRecord) -> TurnOutcome.Refusal?
+    {
+        if self.rules.planted(.staleTurnApplied) { return nil }
+        guard let holder = actor.holder, holder.token == token, !holder.hasEnded else {
+            return .staleToken(current: actor.token)
+        }
+        if self.rules.planted(.reentrantTurnRepeated), turn.isReentrant { return nil }
+        return holder.turns.isFresh(turn.number) ? nil : .repeated
+    }
+
     /// Nil if the turn can be applied; then `actor` has lost the messages that it consumes.
     private func refusal(of turn: Turn, by actor: inout ActorRecord) -> TurnOutcome.Refusal? {
         switch turn.basis {
         case .version(let version):
-            guard version == actor.version || self.rules.flaw == .staleTurnApplied else {
-                return .staleVersion(current: actor.version)
-            }
+            if self.rules.planted(.staleTurnApplied) { break }
+            guard version == actor.version else { return .staleVersion(current: actor.version) }
         case .reads(let reads):
             for read in reads {
                 let current = self.version(of: read.key, path: turn.path)

@@ -131,7 +131,7 @@ public struct PartitionState: ReplicatedState {
             var turn = turn
             turn.consumed.append(consumption)
             let applied = self.turn(turn, of: &entry)
-            if self.rules.flaw == .messageGoesWithTurn, case .refused = applied {
+            if self.rules.planted(.messageGoesWithTurn), case .refused = applied {
                 self.drop(consumption, of: turn.path)
             }
             return .enqueueAndTurn(accepted, applied)

@@ -107,7 +107,6 @@ public struct StateChange: Hashable, Sendable {
     static let partitionMark: UInt8 = 0xFF
 
     /// Changes a key of the actor's partition. Turns cannot read such keys, and the last write wins.
-    /// It needs `MeshVersion.partitionKeys`.
     public init(partitionKey: String, value: [UInt8]?) {
         self.init(key: [Self.partitionMark] + partitionKey.utf8, value: value)
     }
@@ -151,7 +150,7 @@ public enum TimerChange: Hashable, Sendable {
     /// Sets a timer, instead of one with the same name. `schedule` says when it is due again and means something to the
     /// leader only; empty is never.
     case set(name: String, due: UInt64, schedule: String, body: [UInt8])
-    /// Leaves a timer alone that is armed, or whose tick waits. It needs `MeshVersion.reliableActors`.
+    /// Leaves a timer alone that is armed, or whose tick waits.
     case setIfAbsent(name: String, due: UInt64, schedule: String, body: [UInt8])
     case cancel(name: String)
 

@@ -16,7 +16,7 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
     case left = 19
     case capability = 20
     case event = 21
-    // In datagrams and frames, to members that speak protocol 13.
+    // In datagrams and frames.
     case witnessRequest = 22
     case witnessReport = 23
     // In frames only.

@@ -10,7 +10,7 @@ extension ActorDefinition {
         return kind
     }
 
-    /// Whether every member must support `MeshVersion.extensions` before this definition is stored.
+    /// Whether a layer above the mesh installs the handler. Such a definition has a stored form of its own.
     public var needsExtensions: Bool { if case .named = self.handler { true } else { false } }
 
     /// 1 to 63 of `[A-Za-z0-9_.-]`, beginning with a letter or a digit.

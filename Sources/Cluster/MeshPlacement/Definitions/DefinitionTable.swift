@@ -46,7 +46,7 @@ public struct DefinitionTable: Sendable {
     public enum Change: String, Sendable { case created, updated, unchanged, deleted }
 
     /// The maximum number of names in use, which the daemon enforces.
-    /// Before `MeshVersion.fourthRunFormat` it is also the `capacity`.
+    /// It is also the `capacity` for log entries of an early version; see `MetaState.namesMax`.
     public static let countMax = 4096
     public static let capacityMax = 250_000
 

@@ -28,7 +28,7 @@ public struct AdmittedMember: Hashable, Sendable {
     public var role = ReplicaRole.holder
 
     public init(
-        id: NodeID, name: String, endpoint: Endpoint, supports: UInt16 = MeshVersion.entries,
+        id: NodeID, name: String, endpoint: Endpoint, supports: UInt16 = MeshVersion.current,
         standing: Standing = .active,
         since: WallMilliseconds = 0
     ) {
@@ -52,34 +52,16 @@ public struct AdmittedMember: Hashable, Sendable {
 /// Since 1970, for people to read. It decides nothing.
 public typealias WallMilliseconds = UInt64
 
+/// The version of log entries and stored records. The meta group's log begins at 1, and raises it for good.
 public enum MeshVersion {
-    /// The highest version of log entries that this program understands.
-    public static let entries = Self.reliableActors
-    /// Adds named definitions, prefixed definition keys, and the frames of services.
-    public static let extensions: UInt16 = 2
-    /// Adds keys that belong to a partition, and that any turn in it may write.
-    public static let partitionKeys: UInt16 = 3
-    /// Adds fields to what runs store. An older member would drop them when it writes a record again.
-    public static let thirdRunFormat: UInt16 = 4
-    /// Adds to what sessions and runs store of a conversation. An older member would drop or misread it.
-    public static let fourthRunFormat: UInt16 = 5
-    /// Adds to what runs store of tool calls and their effects, and the roles of members. An older member would drop it.
-    public static let fifthRunFormat: UInt16 = 6
-    /// Adds what a retry recognizes steps by, and the entries of its table. An older member could not read such a journal.
-    public static let sixthRunFormat: UInt16 = 7
-    /// Adds dead letters for unheard errors, counts of errors, and long replies under keys. An older member could not
-    /// apply such entries.
-    public static let reliableActors: UInt16 = 8
+    /// The formats of 0.7.0. A node writes them from its start, since it has no stream to a node that cannot read them.
+    public static let previous: UInt16 = 8
+    /// Adds the formats of this release, which wait for `MeshFeature.currentFormats`.
+    public static let current: UInt16 = 9
 
-    /// The highest version of log entries that a node with these protocol versions understands.
+    /// The highest version that a member with these protocols understands. Gossip lists no member below `previous`.
     public static func supported(by protocols: ClosedRange<UInt8>) -> UInt16 {
-        if protocols.upperBound >= ProtocolVersion.reliableActors { return Self.reliableActors }
-        if protocols.upperBound >= ProtocolVersion.sixthRunFormat { return Self.sixthRunFormat }
-        if protocols.upperBound >= ProtocolVersion.fifthRunFormat { return Self.fifthRunFormat }
-        if protocols.upperBound >= ProtocolVersion.fourthRunFormat { return Self.fourthRunFormat }
-        if protocols.upperBound >= ProtocolVersion.thirdRunFormat { return Self.thirdRunFormat }
-        if protocols.upperBound >= ProtocolVersion.partitionKeys { return Self.partitionKeys }
-        return protocols.upperBound >= ProtocolVersion.extensions ? Self.extensions : 1
+        protocols.upperBound >= ProtocolVersion.current ? Self.current : Self.previous
     }
 }
 

@@ -98,7 +98,7 @@ extension WireWriter {
         self.write(member.standing, role: member.role)
     }
 
-    /// The role is in the high four bits of the first byte, so a holder is written as older releases read it.
+    /// The role is in the high four bits of the first byte, which are zero for a holder.
     public mutating func write(_ standing: AdmittedMember.Standing, role: ReplicaRole = .holder) {
         let high = role.rawValue << 4
         switch standing {

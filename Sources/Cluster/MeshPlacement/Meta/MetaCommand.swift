@@ -15,7 +15,7 @@ public enum MetaCommand: Hashable, Sendable {
     case cancelDrain(NodeID)
     /// Stored as it is, not computed anew. `expects` is the version of the state that it was planned on.
     case place([PlacementChange], expects: LogIndex)
-    /// All or none. With `expects`, which needs protocol 9, only while `DefinitionTable.digest(around:)` has that value.
+    /// All or none. With `expects`, only while `DefinitionTable.digest(around:)` has that value.
     case define([ActorDefinition], origin: NodeID, expects: UInt64? = nil)
     case delete(definition: String, origin: NodeID)
     /// What a member knows and this group does not, because it lost its log or is younger: the higher version holds.
@@ -30,19 +30,6 @@ public enum MetaCommand: Hashable, Sendable {
 }
 
 extension MetaCommand {
-    /// Whether only members that support `MeshVersion.extensions` can read it.
-    public var needsExtensions: Bool {
-        switch self {
-        case .define(let definitions, _, _): definitions.contains(where: \.needsExtensions)
-        case .delete(let key, _): ActorDefinition.isPrefixedKey(key)
-        case .adopt(let entries):
-            entries.contains { ActorDefinition.isPrefixedKey($0.name) || $0.definition?.needsExtensions == true }
-        case .found, .admit, .evict, .drain, .leave, .cancelDrain, .place, .setReplicas, .setReplaceAfter,
-            .raiseVersion:
-            false
-        }
-    }
-
     /// Says what no entry could hold, before it is proposed; what the state refuses is another matter.
     public func validate() throws(MeshError) {
         func check(_ condition: Bool, _ complaint: @autoclosure () -> String, hint: String = "") throws(MeshError) {

@@ -11,6 +11,8 @@ public struct MetaState: ReplicatedState {
 
     public static let resident = MetaRecord.Table.allCases.map { [$0.rawValue] }
 
+    private static let largeTableVersion: UInt16 = 5
+
     private var mesh = MeshRecord()
     /// Ordered by id; those that were evicted, too.
     public private(set) var members: [AdmittedMember] = []
@@ -28,8 +30,6 @@ public struct MetaState: ReplicatedState {
     public var partitions: Int { self.mesh.partitions }
     public var settings: MeshSettings { self.mesh.settings }
     public var entryVersion: UInt16 { self.mesh.entryVersion }
-    /// Every member can read a `ReplicaRole`.
-    public var allowsRoles: Bool { self.entryVersion >= MeshVersion.fifthRunFormat }
     /// What a plan is made on.
     public var version: LogIndex { self.mesh.version }
 
@@ -40,9 +40,9 @@ public struct MetaState: ReplicatedState {
         return table
     }
 
-    /// An older replica refuses further names, and all replicas must decide alike.
+    /// The most names in the table. It follows the entry version, so that a stored log replays with the same outcomes.
     private var namesMax: Int {
-        self.entryVersion >= MeshVersion.fourthRunFormat ? DefinitionTable.capacityMax : DefinitionTable.countMax
+        self.entryVersion >= Self.largeTableVersion ? DefinitionTable.capacityMax : DefinitionTable.countMax
     }
 
     public func member(_ id: NodeID) -> AdmittedMember? {

@@ -10,7 +10,6 @@ struct ActorService: MeshService {
         case records(path: String, after: String?)
         case erase(path: String)
         case restart(revisions: Set<UInt64>, endsActivations: Bool)
-        // Other members get these only with `MeshVersion.reliableActors`.
         case page(ActorQuery, limit: Int)
         case census
         case watch(path: String, known: UInt64?)

@@ -39,7 +39,7 @@ extension Runtime: ActorAdministration {
 
     public func erase(_ path: ActorPath) async throws {
         try self.refuseDataOfSystemActor(at: path)
-        try await self.requireExtensions()
+        try await self.awaitMesh()
         do {
             _ = try await self.askLeader(
                 .erase(path: path.description), of: self.partitions.partition(of: path), timeout: Self.eraseTimeout)
@@ -54,7 +54,7 @@ extension Runtime: ActorAdministration {
             throw MeshError(
                 .notFound, "there is no Actor definition '\(name.prefix(64))'", hint: "'meshnode get' lists them")
         }
-        try await self.requireExtensions()
+        try await self.awaitMesh()
         let request = ActorService.Request.restart(
             revisions: [RegisteredKinds.revision(of: applied)], endsActivations: true)
         let missing = await withTaskGroup(of: NodeID?.self) { group in
@@ -75,7 +75,7 @@ extension Runtime: ActorAdministration {
         guard !actors.isEmpty else { return }
         let body = JSON.encode(
             ActorService.Request.restart(revisions: Set(actors.map(RegisteredKinds.revision)), endsActivations: false))
-        for node in Set((self.gate.isOpen ? self.members : []) + [self.localNode]) {
+        for node in Set(self.members + [self.localNode]) {
             self.services.notify(Notice(to: node, service: ActorService.serviceName, body: body).encoded())
         }
     }
@@ -95,7 +95,7 @@ extension Runtime: ActorAdministration {
         var mayHaveActed = false
         while true {
             let leader = self.partitions.surroundings.service(of: partition)?.leader(of: partition)
-            if leader != self.localNode { try await self.requireExtensions() }
+            if leader != self.localNode { try await self.awaitMesh() }
             for node in [leader].compactMap(\.self) + self.possibleHolders.filter({ $0 != leader }) {
                 do { return try await self.ask(request, on: node, timeout: timeout) } catch let error as MeshError
                     where error.code == .unavailable

@@ -26,7 +26,7 @@ extension Runtime {
             var view = ActorsView(actors: [], missing: [], leaderless: 0)
             for await (node, listing) in group {
                 view.actors += listing?.actors ?? []
-                if listing?.isPartial ?? true { view.missing.append(self.name(of: node)) }
+                if listing == nil { view.missing.append(self.name(of: node)) }
                 // Beyond the end of one member's page, the actors of the others are not known to be next.
                 if listing?.hasMore == true, let last = listing?.actors.last?.path {
                     view.next = min(view.next ?? last, last)
@@ -43,26 +43,10 @@ extension Runtime {
     }
 
     private func page(_ query: ActorQuery, on node: NodeID) async -> ActorListing? {
-        let (name, timeout) = (self.name(of: node), self.configuration.listingTimeout)
-        if self.hasReliableActors || node == self.localNode {
-            // This node's own list is worth waiting for, however long it is.
-            let timeout = node == self.localNode ? timeout * 5 : timeout
-            let request = ActorService.Request.page(query, limit: query.limit ?? self.configuration.listingMax)
-            return try? ActorListing(decoding: await self.ask(request, on: node, timeout: timeout), node: name)
-        }
-        // An older member knows only the prefix, and does not say where its list is cut.
-        guard let body = await self.ask(node, .actors(prefix: query.prefix), deadline: MonotonicClock.now + timeout),
-            var listing = try? ActorListing(decoding: body, node: name)
-        else { return nil }
-        listing.isPartial = listing.hasMore || listing.actors.count >= self.configuration.listingMax
-        listing.hasMore = false
-        for index in listing.actors.indices where listing.actors[index].state == "failed" {
-            listing.actors[index].stuck = "it cannot run; 'meshnode explain' says why"
-        }
-        listing.actors.removeAll {
-            $0.path <= query.after || query.isOnlyStuck && $0.stuck == nil
-                || query.definitions?.contains($0.definition) == false
-        }
-        return listing
+        // This node's own list is worth waiting for, however long it is.
+        let timeout = self.configuration.listingTimeout * (node == self.localNode ? 5 : 1)
+        let request = ActorService.Request.page(query, limit: query.limit ?? self.configuration.listingMax)
+        return try? ActorListing(
+            decoding: await self.ask(request, on: node, timeout: timeout), node: self.name(of: node))
     }
 }

@@ -5,13 +5,10 @@ internal import MeshPlacement
 extension Runtime: ActorOperations {
     private static let repairTimeout = Duration.seconds(10)
 
-    var hasReliableActors: Bool { self.gate.version >= MeshVersion.reliableActors }
-
     package func census() async -> ActorCensus {
         await withTaskGroup(of: (NodeID, ActorCensus?).self) { group in
             for node in Set(self.possibleHolders + [self.localNode]) {
                 group.addTask {
-                    guard self.hasReliableActors || node == self.localNode else { return (node, nil) }
                     let answer = try? await self.ask(.census, on: node, timeout: self.configuration.listingTimeout)
                     return (node, answer.flatMap { try? JSON.decode(ActorCensus.self, from: $0) })
                 }
@@ -51,12 +48,7 @@ extension Runtime: ActorOperations {
         _ request: ActorService.Request, about path: ActorPath, timeout: Duration = Runtime.repairTimeout
     ) async throws -> [UInt8] {
         try self.refuseDataOfSystemActor(at: path)
-        try await self.requireExtensions()
-        guard self.hasReliableActors else {
-            throw MeshError(
-                .unavailable, "watching and repairing actors needs a newer meshnode on every member",
-                hint: "upgrade them one at a time; 'meshnode members' shows their versions", retryAfter: .seconds(5))
-        }
+        try await self.awaitMesh()
         return try await self.askLeader(request, of: self.partitions.partition(of: path), timeout: timeout)
     }
 }

@@ -12,9 +12,6 @@ final class InstalledExtensions: Sendable {
     private let workCounts = Mutex<[@Sendable () -> Int]>([])
 
     let zones = Mutex(TimeZones { _ in nil })
-    let gate: VersionGate
-
-    init(gate: VersionGate) { self.gate = gate }
 
     func install(_ added: MeshExtension) {
         if let count = added.workInProgress { self.workCounts.withLock { $0.append(count) } }
@@ -34,11 +31,7 @@ final class InstalledExtensions: Sendable {
 
     var workInProgress: Int { self.workCounts.withLock { $0 }.reduce(0) { $0 + $1() } }
 
-    var scheduleActor: ScheduleActor {
-        ScheduleActor(
-            zones: self.zones.withLock { $0 }, isMeshUpgraded: self.gate.version >= MeshVersion.partitionKeys,
-            canPause: self.gate.version >= MeshVersion.thirdRunFormat)
-    }
+    var scheduleActor: ScheduleActor { ScheduleActor(zones: self.zones.withLock { $0 }) }
 
     func service(named name: String) -> (any MeshService)? { self.services.withLock { $0[name] } }
 

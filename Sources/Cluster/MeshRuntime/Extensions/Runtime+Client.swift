@@ -29,8 +29,7 @@ extension Runtime: MeshClient {
     public func request(
         _ body: [UInt8], of service: String, on node: NodeID, timeout: Duration
     ) async throws -> [UInt8] {
-        if node != self.localNode { try await self.requireExtensions() }
-        return try await self.services.request(body, of: service, on: node, timeout: timeout)
+        try await self.services.request(body, of: service, on: node, timeout: timeout)
     }
 
     public func definition(named name: String) -> ActorDefinition? { self.definitionTable[name]?.definition }

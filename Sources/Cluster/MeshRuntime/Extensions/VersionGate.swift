@@ -1,10 +1,9 @@
 internal import MeshCore
-internal import MeshPlacement
 internal import Synchronization
 
 /// The version of log entries that this node knows its mesh to use.
 ///
-/// The meta group's log raises it for good. The node stores it, so that it refuses older peers from the first moment of
+/// The meta group's log raises it for good. The node stores it, so that it refuses the previous release from the first moment of
 /// its next start.
 final class VersionGate: Sendable {
     private static let key = Array("entry-version".utf8)
@@ -15,8 +14,6 @@ final class VersionGate: Sendable {
     init(storage: any Storage) { self.storage = storage }
 
     var version: UInt16 { self.state.load(ordering: .acquiring) }
-    /// The mesh uses `MeshVersion.extensions`.
-    var isOpen: Bool { self.version >= MeshVersion.extensions }
 
     func recover() async throws {
         guard let bytes = try await self.storage.get(Self.key) else { return }

@@ -3,8 +3,6 @@ internal import MeshCore
 
 /// Body of a `query` frame.
 enum QueryFrame: Hashable, Sendable {
-    /// Actors whose path begins with a text.
-    case actors(prefix: String)
     case logs(LogQuery)
     /// The partitions that a member leads.
     case partitions
@@ -17,18 +15,16 @@ enum QueryFrame: Hashable, Sendable {
     case deadLetters(DeadLetterQuery)
     /// The member is being drained: how many of the actors that were placed there are left?
     case drain
-    /// The version of log entries that the mesh writes. Only members that support extensions are asked.
+    /// The version of log entries that the mesh writes.
     case version
-    /// For a `MeshService`. These two are sent only once the mesh uses extensions.
+    /// For a `MeshService`.
     case request(service: String, timeout: Duration, body: [UInt8])
     case notice(service: String, body: [UInt8])
 
     func encoded() -> [UInt8] {
         var writer = WireWriter()
         switch self {
-        case .actors(let prefix):
-            writer.write(1 as UInt8)
-            writer.write(text: prefix)
+        // 1 is retired.
         case .logs(let query):
             writer.write(2 as UInt8)
             query.write(to: &writer)
@@ -61,7 +57,6 @@ enum QueryFrame: Hashable, Sendable {
     init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes.raw)
         switch try reader.read(UInt8.self) {
-        case 1: self = .actors(prefix: try reader.text(limit: ActorPath.bytesMax))
         case 2: self = .logs(try LogQuery.read(from: &reader))
         case 3: self = .partitions
         case 4: self = .actor(try reader.actorPath())
@@ -107,21 +102,19 @@ struct ActorListing: Sendable {
     var actors: [ActorView]
     /// The node has further actors, with later paths.
     var hasMore = false
-    /// The node has further actors, and cannot be asked for them. This is not encoded.
-    var isPartial = false
 
     /// Leaves room for the frame's head.
     private static let bytesMax = PeerFrame.bytesMax - (64 << 10)
 
-    // Kind, then for each actor: 1, path, definition, state, depth, processed; or 2 and its JSON, which a node of 0.6.0
-    // cannot read. Then 0, or 3 if there are more. The asker knows the node's name.
-    func encoded(withDetails: Bool = true) -> [UInt8] {
+    // Kind, then for each actor: 1, path, definition, state, depth, processed; or 2 and its JSON.
+    // Then 0, or 3 if there are more. The asker knows the node's name.
+    func encoded() -> [UInt8] {
         var writer = WireWriter()
         writer.write(1 as UInt8)
         var written = 0
         for actor in self.actors where writer.count < Self.bytesMax {
             written += 1
-            if withDetails, actor.attempt != nil || actor.stuck != nil {
+            if actor.attempt != nil || actor.stuck != nil {
                 writer.write(2 as UInt8)
                 writer.write(bytes: JSON.encode(actor))
                 continue

@@ -107,17 +107,10 @@ extension HostedTurns {
             if let excess = result.excess ?? growth {
                 return .report(.failed(.invalidResult, excess))
             }
-            guard self.kinds.usesReliableActors || !result.needsReliableActors else {
-                let error = MeshError(
-                    .handlerFailed, "a turn of \(order.path) used a callback or 'replace', which older members lack",
-                    hint: "upgrade all members", accepted: .yes)
-                return .report(.failed(.invalidResult, error))
-            }
             return .report(.finished(result))
         } catch {
             switch error {
-            case .refused(var error, let failure):
-                if !self.kinds.usesReliableActors { error.cause = nil }
+            case .refused(let error, let failure):
                 return .report(.failed(failure ?? FailureType(error.code.rawValue), error))
             case .crashed(let reason, let failure):
                 let error = MeshError(

@@ -12,8 +12,6 @@ struct RegisteredKinds: ActorKinds {
     let definitions: any DefinitionRegistry
     let installed: InstalledExtensions
 
-    var usesExtensions: Bool { self.installed.gate.isOpen }
-    var usesReliableActors: Bool { self.installed.gate.version >= MeshVersion.reliableActors }
     var isPaused: Bool { self.definitions.isPaused }
 
     /// In a paused mesh nobody answers for a hosted actor, so its mailbox waits as if it had no definition.
@@ -65,7 +63,7 @@ struct RegisteredKinds: ActorKinds {
     }
 
     private func methods(of definition: ActorDefinition) -> MethodSet? {
-        guard case .named(let name, _) = definition.handler, self.usesReliableActors else { return nil }
+        guard case .named(let name, _) = definition.handler else { return nil }
         return self.installed.kind(named: name)?.methods(definition)
     }
 

@@ -38,7 +38,8 @@ extension Residences {
             let arrived = residence.arriving.take()
             let entries = arrived?.of == id ? arrived?.entries ?? [] : []
             // What came of an earlier try is among them, and must not stand in for a piece that was lost.
-            let count = self.configuration.flaw == .piecesCountedTwice ? entries.count : Set(entries.map(\.key)).count
+            var count = Set(entries.map(\.key)).count
+            if self.configuration.planted(.piecesCountedTwice) { count = entries.count }
             if count == keys { order.state = entries }
         }
         self.residences[key] = residence
@@ -65,13 +66,19 @@ extension Residences {
         self.begin(order, key, into: &effects)
     }
 
+    /// Whether the first order of an activation asks for a turn that has already begun here, on a committed state.
+    private func mayTakeOver(_ begun: TurnOrder, for order: TurnOrder) -> Bool {
+        guard order.state != nil, begun.isSameTurn(as: order) else { return false }
+        if self.configuration.planted(.uncommittedTurnTakenOver) { return true }
+        return begun.basis == .committed
+    }
+
     /// The order came twice; or it asks, for a new leader, for the turn that the program is at or has just done. The same
     /// message on the same committed version of the actor is the same turn.
     private mutating func isKnown(_ order: TurnOrder, _ key: Key, into effects: inout [Effect]) -> Bool {
         guard let residence = self.residences[key] else { return false }
-        let (isFirst, flaw) = (order.state != nil, self.configuration.flaw)
         if residence.ahead.contains(where: order.isSame) { return true }
-        if var running = residence.order, running.isSame(as: order) || isFirst && running.isSameTurn(as: order, flaw) {
+        if var running = residence.order, running.isSame(as: order) || self.mayTakeOver(running, for: order) {
             running.activation = order.activation
             running.number = order.number
             self.residences[key]?.order = running
@@ -81,7 +88,7 @@ extension Residences {
             return true
         }
         if var (last, report) = residence.reported, residence.phase == .idle,
-            last.isSame(as: order) || isFirst && last.isSameTurn(as: order, flaw) && report.isFinished
+            last.isSame(as: order) || self.mayTakeOver(last, for: order) && report.isFinished
         {
             last.activation = order.activation
             last.number = order.number
@@ -203,9 +210,9 @@ extension TurnOrder {
         self.activation == other.activation && self.number == other.number
     }
 
-    fileprivate func isSameTurn(as other: TurnOrder, _ flaw: PartitionFlaw?) -> Bool {
+    fileprivate func isSameTurn(as other: TurnOrder) -> Bool {
         self.envelope.message.id == other.envelope.message.id && self.version == other.version
-            && self.isEphemeral == other.isEphemeral && (self.basis == .committed || flaw == .uncommittedTurnTakenOver)
+            && self.isEphemeral == other.isEphemeral
     }
 }
 

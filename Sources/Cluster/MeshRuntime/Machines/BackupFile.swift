@@ -137,7 +137,6 @@ public struct BackupFile {
         try self.source.end()
         await Evictions(storage: storage).add(self.header.members)
         // Otherwise the node, and those that join it, would serve without definitions until the meta group has a leader.
-        // It would also handle the first messages in its mailboxes as a mesh of the first release does.
         let meta = try await self.metaState(in: storage)
         VersionGate(storage: storage).learn(meta.entryVersion)
         var table = meta.definitions

@@ -5,7 +5,7 @@ internal import MeshRaft
 enum ReplicaRequest: Sendable {
     /// Answered by a `NodeReport`.
     case report
-    /// Answered by a `VoterReport`. Needs protocol 11.
+    /// Answered by a `VoterReport`.
     case voters
     /// Adds to the evicted nodes, durably. Answered by all of them.
     case evict([NodeID])

@@ -8,7 +8,6 @@ extension Runtime {
     private static let cutTimeout = Duration.seconds(60)
 
     public func backup(of cluster: ClusterID) async throws -> any BackupSource {
-        try self.requireUpgradedMembers()
         let deadline = MonotonicClock.now + Self.cutTimeout
         while true {
             // Nothing is paused for a cut that cannot succeed.

@@ -1,3 +1,4 @@
+internal import MeshAPI
 public import MeshCore
 internal import MeshPlacement
 internal import MeshRaft
@@ -8,9 +9,9 @@ extension Runtime {
     private static let votersTimeout = Duration.milliseconds(500)
 
     /// The running members of which any one can be lost, while every group in which it votes keeps a quorum.
-    /// Nil while the mesh has an older member, which cannot be asked, or if a member that is alive does not answer in time.
+    /// Nil before this node knows its mesh, or if a member that is alive does not answer in time.
     public func dispensableMembers() async -> Set<NodeID>? {
-        guard self.meshVersion >= MeshVersion.fifthRunFormat else { return nil }
+        guard self.knowsMesh else { return nil }
         let reports = await self.answers(of: self.liveMembers, to: .voters, within: Self.votersTimeout)
             .compactMapValues { try? VoterReport(bytes: $0) }
         let expected = self.partitions.meta.state.withLock { $0.members }.filter {

@@ -54,7 +54,6 @@ extension Runtime {
             throw MeshError(.conflict, "an eviction or a recovery is in progress on this node", hint: "wait for it")
         }
         defer { self.isRecovering.store(false, ordering: .releasing) }
-        try self.requireUpgradedMembers()
         let survey = try await self.survey()
         guard survey.nodes.values.contains(where: { !$0.replicas.isEmpty }) else {
             throw MeshError(

@@ -21,11 +21,6 @@ extension Runtime {
         guard !declining.isEmpty, self.partitions.meta.isFounded else { return [:] }
         let wanted = self.partitions.meta.replicasWanted
         return declining.compactMapValues { member in
-            guard self.meshVersion >= MeshVersion.fifthRunFormat else {
-                return Warning(
-                    "--no-replicas on \(member.name) waits until every member is upgraded, so it may hold replicas",
-                    fix: "keep it running, and finish the upgrade; 'meshnode members' shows the versions")
-            }
             guard member.role == .holder || member.role == .handingOver else { return nil }
             let remaining = self.holders(besides: member.id)
             guard remaining < wanted else {

@@ -24,21 +24,10 @@ extension Runtime {
             throw MeshError(.unavailable, "too many checks of replication are in progress")
         }
         let wanted = self.partitions.meta.replicasWanted
-        var lacking: [GroupID]
-        if self.outdatedMembers.isEmpty {
-            let survey = try await self.survey()
-            // The meta group has five voters only in a mesh of five or more, whatever the setting.
-            lacking = self.partitions.allGroups.filter {
-                !survey.isReplicated($0, count: $0 == FirstGroups.meta ? min(wanted, 3) : wanted)
-            }
-        } else {
-            // During a rolling upgrade, the older members report only what they lead.
-            let (statuses, missing) = await self.partitionStatuses()
-            let up = Set(self.liveMembers)
-            lacking = statuses.filter { status in
-                !missing.isEmpty || status.leader == nil
-                    || status.replicas.count { $0.isVoter && !$0.isSilent && up.contains($0.node) } < wanted
-            }.map { FirstGroups.group(of: $0.partition) }
+        let survey = try await self.survey()
+        // The meta group has five voters only in a mesh of five or more, whatever the setting.
+        var lacking = self.partitions.allGroups.filter {
+            !survey.isReplicated($0, count: $0 == FirstGroups.meta ? min(wanted, 3) : wanted)
         }
         guard let first = lacking.first else { return }
         if first == FirstGroups.meta { lacking.removeFirst() }
@@ -57,21 +46,6 @@ extension Runtime {
     /// This node, and the running members that may have replicas.
     var liveMembers: [NodeID] {
         Set(self.possibleHolders + [self.directory.localID]).filter { !self.evictions.contains($0) }.sorted()
-    }
-
-    /// Members that are up and cannot answer a `ReplicaRequest`.
-    private var outdatedMembers: [MeshMember] {
-        self.partitions.meta.state.withLock { $0.members }.filter { !$0.isDead && $0.supports < MeshVersion.extensions }
-    }
-
-    /// Unlike the version gate, this ignores members that are down: evicting them is how an operator opens the gate.
-    func requireUpgradedMembers() throws(MeshError) {
-        let names = self.outdatedMembers.map(\.name).sorted()
-        guard !names.isEmpty else { return }
-        throw MeshError(
-            .unavailable,
-            "this needs a newer meshnode on every running member; not upgraded yet: \(names.joined(separator: ", "))",
-            hint: "upgrade and restart them one at a time")
     }
 
     func ask(_ node: NodeID, _ request: ReplicaRequest, timeout: Duration = Runtime.requestTimeout) async throws
@@ -136,7 +110,7 @@ extension Runtime {
     private func learnEvictions(mayAsk: Bool) async {
         if let meta = self.partitions.meta.metaState {
             await self.evictions.add(meta.members.filter(\.isEvicted).map(\.id))
-        } else if mayAsk, self.gate.isOpen, let leader = self.partitions.meta.leader,
+        } else if mayAsk, let leader = self.partitions.meta.leader,
             let nodes = try? [NodeID](bytes: await self.ask(leader, .evict([])))
         {
             await self.evictions.add(nodes)
@@ -151,7 +125,7 @@ extension Runtime {
         guard !requests.isEmpty else { return false }
         let local = self.directory.localID
         let peers = self.partitions.meta.state.withLock { $0.members }.filter {
-            $0.isAlive && $0.id != local && $0.role != .withoutReplicas && $0.supports >= MeshVersion.extensions
+            $0.isAlive && $0.id != local && $0.role != .withoutReplicas
         }
         var isAnswered = false
         for peer in peers {

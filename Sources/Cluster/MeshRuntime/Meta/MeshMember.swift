@@ -30,7 +30,7 @@ public struct MeshMember: Hashable, Sendable {
         id: NodeID, name: String, endpoint: Endpoint, zone: String = "", health: PlacementView.Member.Health,
         boot: UInt64 = 0, version: String = "", labels: [Label] = [], capabilities: [Label] = [],
         roundTrip: Duration? = nil, isLeaving: Bool = false, isFull: Bool = false,
-        supports: UInt16 = MeshVersion.entries
+        supports: UInt16 = MeshVersion.current
     ) {
         self.id = id
         self.name = name

@@ -43,7 +43,7 @@ public struct MetaKeeper: Sendable {
     private let planner: PlacementPlanner
     /// For a mesh that begins here.
     private let replicas: Int
-    private let flaw: PartitionFlaw?
+    private let planted: Planted<PartitionFlaw>
     private var roles: RoleAssignment
     private var reports: [Partition: Report] = [:]
     /// Admitted members that gossip does not know, since when: a node that was just started has met nobody yet, and must not
@@ -72,14 +72,15 @@ public struct MetaKeeper: Sendable {
     private var busyUntil: [Partition: Instant] = [:]
 
     public init(
-        local: NodeID, placement: Placement, replicas: Int = MeshSettings().replicas, flaw: PartitionFlaw? = nil
+        local: NodeID, placement: Placement, replicas: Int = MeshSettings().replicas,
+        planted: Planted<PartitionFlaw> = Planted()
     ) {
         self.local = local
         self.placement = placement
         self.planner = PlacementPlanner(placement)
         self.replicas = replicas
-        self.flaw = flaw
-        self.roles = RoleAssignment(flaw: flaw)
+        self.planted = planted
+        self.roles = RoleAssignment(planted: planted)
     }
 
     /// - Parameter node: leads these partitions, and no others.
@@ -205,13 +206,10 @@ public struct MetaKeeper: Sendable {
             return !known.isEvicted
                 && (known.name, known.endpoint, known.supports) != (told.name, told.endpoint, told.supports)
         }
-        let commands = fresh.compactMap { member -> MetaCommand? in
-            let known = state.member(member.id)?.role
-            guard let role = known ?? RoleAssignment.first(of: member, state, self.holdings(voters, at: now)) else {
-                return nil
-            }
+        let commands = fresh.map { member -> MetaCommand in
             var admitted = Self.admitted(member)
-            admitted.role = role
+            admitted.role =
+                state.member(member.id)?.role ?? RoleAssignment.first(of: member, self.holdings(voters, at: now))
             return .admit(admitted)
         }
         return Array(commands.prefix(MetaEntry.commandsMax / 2))
@@ -232,32 +230,34 @@ public struct MetaKeeper: Sendable {
             reportedAt: reports.count == self.placement.partitions ? reports.map(\.at).min() : nil)
     }
 
-    /// Raises the version of log entries once every member supports it; empty until then.
+    /// Raises the version of log entries as far as the members allow; empty if they allow no more.
     ///
-    /// An older member that has left, was replaced or is away without replicas would block that for ever. It is recorded
-    /// as upgraded, which is safe: after the raise its streams are refused unless it is.
+    /// A member that is not waited for is recorded as upgraded, which is safe: its streams are refused unless it is.
     private func versionRaise(_ state: MetaState, _ members: [MeshMember], at now: Instant) -> [MetaCommand] {
-        (MeshVersion.extensions...MeshVersion.entries).reversed().lazy
-            .map { self.raise(to: $0, state, members, at: now) }.first { !$0.isEmpty } ?? []
-    }
-
-    private func raise(to version: UInt16, _ state: MetaState, _ members: [MeshMember], at now: Instant)
-        -> [MetaCommand]
-    {
-        guard state.entryVersion < version, members.allSatisfy({ $0.isDead || $0.supports >= version }) else {
-            return []
-        }
+        guard state.entryVersion < MeshVersion.current else { return [] }
+        // No member is waited for to reach `previous`, since this node refuses older ones from its start.
+        let version = self.mayUseCurrentVersion(state, members, at: now) ? MeshVersion.current : MeshVersion.previous
+        guard state.entryVersion < version else { return [] }
         var commands: [MetaCommand] = []
         for var old in state.members where !old.isEvicted && old.supports < version {
-            guard let since = self.deadSince(old.id, members),
-                old.isLeaving || old.role == .withoutReplicas || self.superseded.contains(old.id)
-                    || now >= since + state.settings.replaceAfter,
-                !state.placement.contains(where: { $0.replicas.contains(old.id) })
-            else { return [] }
             old.supports = version
             commands.append(.admit(old))
         }
         return Array((commands + [.raiseVersion(version)]).prefix(MetaEntry.commandsMax / 2))
+    }
+
+    /// Whether every member supports `MeshVersion.current`, except those that are gone and hold no replica.
+    ///
+    /// A member that has left, was replaced or is away without replicas would otherwise block the raise for ever.
+    private func mayUseCurrentVersion(_ state: MetaState, _ members: [MeshMember], at now: Instant) -> Bool {
+        guard members.allSatisfy({ $0.isDead || $0.supports >= MeshVersion.current }) else { return false }
+        return state.members.filter { !$0.isEvicted && $0.supports < MeshVersion.current }.allSatisfy { old in
+            guard let since = self.deadSince(old.id, members) else { return false }
+            let isGone =
+                old.isLeaving || old.role == .withoutReplicas || self.superseded.contains(old.id)
+                || now >= since + state.settings.replaceAfter
+            return isGone && !state.placement.contains { $0.replicas.contains(old.id) }
+        }
     }
 
     private func deadSince(_ node: NodeID, _ members: [MeshMember]) -> Instant? {
@@ -292,7 +292,8 @@ public struct MetaKeeper: Sendable {
             else { return false }
             return self.deadSince(node, members).map { now < $0 + state.settings.replaceAfter } ?? true
         }
-        let staying = state.members.filter { ($0.role == .holder || self.flaw == .everyMemberVotes) && mayStay($0.id) }
+        var staying = state.members.filter { $0.role == .holder && mayStay($0.id) }
+        if self.planted(.everyMemberVotes) { staying = state.members.filter { mayStay($0.id) } }
         let able = staying.filter { !$0.isDraining }.map(\.id)
         let kept = voters.filter(able.contains)
         // One that is drained goes if another takes its place; one voter less would help nobody.

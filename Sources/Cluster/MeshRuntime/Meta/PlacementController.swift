@@ -77,10 +77,12 @@ public struct PlacementController: Sendable {
     private var hasPlacedMeta = false
 
     /// - Parameter replicas: of each partition, if the mesh begins here.
-    public init(local: NodeID, placement: Placement, replicas: Int, seed: UInt64, flaw: PartitionFlaw? = nil) {
+    public init(
+        local: NodeID, placement: Placement, replicas: Int, seed: UInt64, planted: Planted<PartitionFlaw> = Planted()
+    ) {
         self.local = local
         self.random = RandomSource(seed: seed)
-        self.keeper = MetaKeeper(local: local, placement: placement, replicas: replicas, flaw: flaw)
+        self.keeper = MetaKeeper(local: local, placement: placement, replicas: replicas, planted: planted)
     }
 
     private var isLeading: Bool { self.leader == self.local }
@@ -210,7 +212,8 @@ public struct PlacementController: Sendable {
 
     /// A member that misses this hears it in the answer to its next report.
     private mutating func announceRoles(_ meta: MetaState, into effects: inout [Effect]) {
-        guard meta.allowsRoles, case let roles = meta.roles(among: self.members), roles != self.roles else { return }
+        let roles = meta.roles(among: self.members)
+        guard roles != self.roles else { return }
         self.roles = roles
         for member in self.members where member.isAlive && member.id != self.local {
             effects.append(.send(.roles(roles), to: member.id))

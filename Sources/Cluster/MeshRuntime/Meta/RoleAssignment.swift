@@ -15,19 +15,16 @@ struct RoleAssignment: Sendable {
     /// A leader that cannot commit the removal of a replica has stepped down after this time.
     private static let removalTime = Duration.seconds(2)
 
-    private let flaw: PartitionFlaw?
+    private let planted: Planted<PartitionFlaw>
     /// Since when members that are handing over have no replica, and none is wanted on them.
     private var emptySince: [NodeID: Instant] = [:]
 
-    init(flaw: PartitionFlaw?) { self.flaw = flaw }
+    init(planted: Planted<PartitionFlaw>) { self.planted = planted }
 
-    /// The role with which a member is admitted; nil while it must wait for the version gate.
-    static func first(of member: MeshMember, _ state: MetaState, _ holdings: @autoclosure () -> Holdings)
-        -> ReplicaRole?
-    {
+    /// The role with which a member is admitted.
+    static func first(of member: MeshMember, _ holdings: @autoclosure () -> Holdings) -> ReplicaRole {
         // A restored node, or one that has outlived the meta group, has replicas before it is admitted.
-        guard member.declinesReplicas, !holdings().nodes.contains(member.id) else { return .holder }
-        return state.allowsRoles ? .withoutReplicas : nil
+        member.declinesReplicas && !holdings().nodes.contains(member.id) ? .withoutReplicas : .holder
     }
 
     /// Changes at most one role, since each change alters how many members remain for the next.
@@ -36,7 +33,7 @@ struct RoleAssignment: Sendable {
     ) -> [MetaCommand] {
         self.emptySince = self.emptySince.filter { state.member($0.key)?.role == .handingOver }
         let concerned = state.roles(among: members)
-        guard state.allowsRoles, !concerned.isEmpty else { return [] }
+        guard !concerned.isEmpty else { return [] }
         let holdings = holdings()
         for var admitted in state.members where concerned[admitted.id] != nil {
             let role = self.next(for: admitted, state, members, holdings, at: now)
@@ -58,7 +55,7 @@ struct RoleAssignment: Sendable {
         case .handingOver:
             let isWanted = state.placement.contains { $0.replicas.contains(id) }
             self.emptySince[id] = isWanted || holdings.nodes.contains(id) ? nil : self.emptySince[id] ?? now
-            if self.flaw == .handoverCutShort, !isWanted { return .withoutReplicas }
+            if self.planted(.handoverCutShort), !isWanted { return .withoutReplicas }
             // A leader that has not reported since then may still follow an order that names this member.
             guard let since = self.emptySince[id], let reportedAt = holdings.reportedAt else { return .handingOver }
             return since + Self.removalTime < reportedAt ? .withoutReplicas : .handingOver

@@ -3,8 +3,8 @@ package import MeshPlacement
 internal import Synchronization
 
 extension Runtime {
-    /// The actor of a schedule in an upgraded mesh, for the simulation of runs.
-    package static var scheduleActor: any InlineActor { ScheduleActor(isMeshUpgraded: true) }
+    /// The actor of a schedule, for the simulation of runs.
+    package static var scheduleActor: any InlineActor { ScheduleActor() }
 
     /// Gives schedules their time zones. Call it before `recover`.
     package func install(_ zones: TimeZones) { self.installed.zones.withLock { $0 = zones } }

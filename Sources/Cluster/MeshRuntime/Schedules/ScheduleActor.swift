@@ -11,15 +11,8 @@ internal import MeshMailboxes
 struct ScheduleActor: InlineActor {
     /// Outlives the schedule, so that a node with an older table cannot bring a deleted definition back.
     private static let versionKey = "version"
-    private static let needsUpgrade = MeshError(
-        .unavailable, "this schedule needs a newer meshnode on every member",
-        hint: "'meshnode members' shows their versions", accepted: .yes)
 
     var zones = TimeZones { _ in nil }
-    /// Whether every member can read a record with `ScheduleProgress`.
-    var isMeshUpgraded = false
-    /// Whether every member obeys a pause.
-    var canPause = false
 
     func onlyReads(_ body: [UInt8]) -> Bool { BuiltIn.schedule.onlyReads(body) }
     func demand(of body: [UInt8]) -> MessageDemand { BuiltIn.schedule.demand(of: body) }
@@ -56,9 +49,7 @@ struct ScheduleActor: InlineActor {
             case "cancel" where command.isTrue:
                 try record.refuseIfDefined()
                 record.cancel()
-            case "pause" where command.isTrue:
-                guard self.canPause else { throw Self.needsUpgrade }
-                record.pause()
+            case "pause" where command.isTrue: record.pause()
             case "follow" where command.isTrue: record.followClock(zones: self.zones)
             case "resume" where command.isTrue: record.resume()
             case "run" where command.isTrue: try record.runNow()
@@ -75,7 +66,6 @@ struct ScheduleActor: InlineActor {
         let plan = try SchedulePlan(text)
         if isDefined == (record.progress?.isDefined == true), record.continues(with: plan) { return }
         guard isDefined || plan.needsProgress else { return try record.set(plan) }
-        guard self.isMeshUpgraded else { throw Self.needsUpgrade }
         var zone: ZoneFile?
         if let name = plan.timezone { zone = try self.zones.zone(named: name) }
         try record.set(plan, in: zone, isDefined: isDefined)

@@ -140,7 +140,7 @@ struct AddressKeeper {
         let candidates = AddressTrial.candidates(among: witnesses.compactMap(\.route)).filter { $0 != address }
         var trials: [AddressTrial] = []
         for candidate in candidates.prefix(Self.candidatesMax) {
-            let dials = await self.dials(to: candidate, by: witnesses.filter(\.path.dialsAnyAddress))
+            let dials = await self.dials(to: candidate, by: witnesses)
             trials.append(AddressTrial(candidate, outcomes: dials.mapValues(\.outcome)))
         }
         // A member that answers only through a relay cannot dial the present address, so it has nothing to lose.
@@ -164,7 +164,7 @@ struct AddressKeeper {
                 }
             }
             var dials: [NodeID: PathReport.Dial] = [:]
-            for await (id, dial) in group where dial?.endpoint == address { dials[id] = dial }
+            for await (id, dial) in group { dials[id] = dial }
             return dials
         }
     }

@@ -7,16 +7,13 @@ struct StreamPath: Sendable {
     var remote: Endpoint
     /// The peer has dialled, so `local` is an address that it reaches.
     var isAccepted: Bool
-    /// The peer understands `DiagnosisFrame.dialAt`.
-    var dialsAnyAddress: Bool
 
     init?(_ connection: StreamConnection) {
-        guard let (id, hello) = connection.peer, let (local, remote) = connection.ends else { return nil }
+        guard let id = connection.peer?.id, let (local, remote) = connection.ends else { return nil }
         self.peer = id
         self.local = local
         self.remote = remote
         self.isAccepted = !connection.isInitiator
-        self.dialsAnyAddress = hello.protocols.upperBound >= ProtocolVersion.reliableActors
     }
 }
 

@@ -8,7 +8,7 @@ public struct DatagramCipher: ~Copyable {
     public static let version: UInt8 = 1
     /// What an MTU of 1,280 leaves after the headers of IPv6 and UDP. Gossip sends no more than this.
     public static let unfragmentedBytesMax = 1232
-    /// The most that is accepted, since releases up to 0.4 send so much.
+    /// The most that is accepted. 0.7.0 sends a probe of this size.
     public static let encryptedBytesMax = 1400
     public static let plaintextBytesMax = encryptedBytesMax - bodyOffset - tagBytes
 

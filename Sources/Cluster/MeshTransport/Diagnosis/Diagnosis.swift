@@ -102,7 +102,7 @@ final class Diagnosis {
     /// Calls `refuse` if nobody expects this probe. On a busy machine a probe overtakes its question, so one of an
     /// unknown round is judged a little later.
     func received(probe number: UInt64, bytes: Int, refuse: @escaping () -> Void) {
-        guard let size = DatagramSizes.probes.first(where: { $0.bytes == bytes })?.size else { return refuse() }
+        guard let size = DatagramSizes.ofProbe(bytes: bytes) else { return refuse() }
         guard self.rounds[number]?.insert(size) == nil else { return }
         guard self.earlyProbes < Self.roundsMax else { return refuse() }
         self.earlyProbes += 1
@@ -130,16 +130,13 @@ final class Diagnosis {
                 guard self.seen(in: number) != .all else { return reply(.probed(.all)) }
                 self.after(Self.lateBy) { reply(.probed(self.seen(in: number))) }
             }
-        case .dial:
-            guard let endpoint = self.outlet.endpoint(node) else { return }
-            self.dial(node, at: endpoint) { reply(.dialled($0.outcome.beforeIdentityCheck, endpoint)) }
         case .dialAt(let endpoint):
             // A member could have the same address dialled by advertising it.
             guard self.outlet.endpoint(node) != nil, endpoint.isUnicast else { return }
             self.dial(node, at: endpoint) { dial in
                 if let source = dial.source { reply(.dialledAt(dial.outcome, source: source)) }
             }
-        case .time, .probed, .dialled, .dialledAt:
+        case .time, .probed, .dialledAt:
             guard let question = self.questions[frame.correlation], question.node == node else { return }
             self.questions[frame.correlation] = nil
             question.answer(

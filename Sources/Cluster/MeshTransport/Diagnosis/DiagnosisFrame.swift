@@ -10,15 +10,17 @@ public struct DatagramSizes: OptionSet, Hashable, Sendable {
     /// As large as an encrypted datagram gets.
     public static let full = DatagramSizes(rawValue: 2)
 
-    /// The probes of a round. Releases up to 0.4 send and recognize only the last one as `full`.
-    static let probes: [(size: DatagramSizes, bytes: Int)] = [
-        (.small, Self.small.encryptedBytes), (.full, Self.full.encryptedBytes),
-        (.full, DatagramCipher.encryptedBytesMax),
-    ]
+    /// The probes of a round.
+    static let probes: [DatagramSizes] = [.small, .full]
     static let all: DatagramSizes = [.small, .full]
 
     /// Encrypted, of one that has a single size.
     public var encryptedBytes: Int { self == .full ? DatagramCipher.unfragmentedBytesMax : 64 }
+
+    /// The size that a received probe stands for. 0.7.0 sends a third one, of the largest length that is accepted.
+    static func ofProbe(bytes: Int) -> DatagramSizes? {
+        bytes == DatagramCipher.encryptedBytesMax ? .full : Self.probes.first { $0.encryptedBytes == bytes }
+    }
 }
 
 /// How it went to connect to a member where it says that it is.
@@ -31,15 +33,6 @@ public enum DialOutcome: UInt8, Sendable {
 
     /// Whether it shows that the address does not lead to the member.
     public var isFailure: Bool { self != .reached && self != .inconclusive }
-
-    /// As releases up to 0.6 report it, for which an accepted connection was enough.
-    var beforeIdentityCheck: DialOutcome {
-        switch self {
-        case .stranger: .refused
-        case .inconclusive: .reached
-        case .reached, .refused, .unreachable: self
-        }
-    }
 }
 
 /// Body of a `diagnosis` frame: what one member asks another, since only the other can see it, and the answers.
@@ -51,11 +44,7 @@ enum DiagnosisFrame: Hashable, Sendable {
     case probe(number: UInt64)
     /// Those of the round that came.
     case probed(DatagramSizes)
-    /// Open a connection to me.
-    case dial
-    /// With the address that was tried.
-    case dialled(DialOutcome, Endpoint)
-    /// Open a connection to me at this address. Understood from protocol 13 on.
+    /// Open a connection to me at this address.
     case dialAt(Endpoint)
     /// With the address from which the stream of the asking node comes.
     case dialledAt(DialOutcome, source: Endpoint)
@@ -73,11 +62,7 @@ enum DiagnosisFrame: Hashable, Sendable {
         case .probed(let sizes):
             writer.write(4 as UInt8)
             writer.write(sizes.rawValue)
-        case .dial: writer.write(5 as UInt8)
-        case .dialled(let outcome, let endpoint):
-            writer.write(6 as UInt8)
-            writer.write(outcome.rawValue)
-            writer.write(endpoint)
+        // 5 and 6 are retired.
         case .dialAt(let endpoint):
             writer.write(7 as UInt8)
             writer.write(endpoint)
@@ -96,10 +81,6 @@ enum DiagnosisFrame: Hashable, Sendable {
         case 2: self = .time(try reader.read())
         case 3: self = .probe(number: try reader.read())
         case 4: self = .probed(DatagramSizes(rawValue: try reader.read()))
-        case 5: self = .dial
-        case 6:
-            guard let outcome = DialOutcome(rawValue: try reader.read()) else { throw WireError(.invalidValue, at: 1) }
-            self = .dialled(outcome, try reader.endpoint())
         case 7: self = .dialAt(try reader.endpoint())
         case 8:
             guard let outcome = DialOutcome(rawValue: try reader.read()) else { throw WireError(.invalidValue, at: 1) }

@@ -184,7 +184,7 @@ final class Gossip: ChannelInboundHandler {
         guard !self.isStopped, !self.isSilent, self.outgoing.canReach(target) else { return }
         self.flush()
         for probe in DatagramSizes.probes {
-            self.engine.encryptProbe(number, bytes: probe.bytes) { packet in
+            self.engine.encryptProbe(number, bytes: probe.encryptedBytes) { packet in
                 self.outgoing.append(packet, to: target)
             }
         }

@@ -95,15 +95,11 @@ extension MeshNetwork {
         return report
     }
 
-    /// Asks a member to connect to this node. One of an older release ignores `address` and dials the one that it knows.
+    /// Asks a member to connect to this node at an address.
     func askToDial(_ address: Endpoint, over path: StreamPath) async -> PathReport.Dial? {
-        let question: DiagnosisFrame = path.dialsAnyAddress ? .dialAt(address) : .dial
-        switch await self.ask(question, of: path.peer, within: Self.answerTimeout + Self.dialTimeout)?.frame {
-        case .dialled(let outcome, let endpoint): return PathReport.Dial(outcome: outcome, endpoint: endpoint)
-        case .dialledAt(let outcome, let source):
-            return PathReport.Dial(outcome: outcome, endpoint: address, source: source)
-        default: return nil
-        }
+        let answer = await self.ask(.dialAt(address), of: path.peer, within: Self.answerTimeout + Self.dialTimeout)
+        guard case .dialledAt(let outcome, let source) = answer?.frame else { return nil }
+        return PathReport.Dial(outcome: outcome, endpoint: address, source: source)
     }
 
     /// A member's system clock, in milliseconds since 1970.
@@ -143,20 +139,19 @@ extension MeshNetwork {
 
     /// Connects to see whether the node answers there, and hangs up.
     private func dial(_ node: NodeID, at endpoint: Endpoint) -> EventLoopFuture<PathReport.Dial> {
-        let outcome = self.makePromise(of: DialOutcome.self)
+        let finding = self.makePromise(of: IdentityCheck.Finding.self)
         let source = self.makePromise(of: Endpoint?.self)
         let isRunning = self.onStreams { streams in
             source.succeed(streams.path(to: node)?.remote)
             // On the promise's loop, which outlives the network, so that the dial always ends.
-            IdentityCheck.dial(
-                node, at: endpoint, context: streams.context, on: outcome.futureResult.eventLoop, outcome: outcome)
+            IdentityCheck.dial(endpoint, with: InitiatorHandshake(streams.context), finding: finding)
         }
         if !isRunning {
             source.succeed(nil)
-            outcome.succeed(.unreachable)
+            finding.succeed(.failure(.unreachable))
         }
-        return outcome.futureResult.and(source.futureResult).map {
-            PathReport.Dial(outcome: $0, endpoint: endpoint, source: $1)
+        return finding.futureResult.and(source.futureResult).map {
+            PathReport.Dial(outcome: $0.outcome(expecting: node), endpoint: endpoint, source: $1)
         }
     }
 }

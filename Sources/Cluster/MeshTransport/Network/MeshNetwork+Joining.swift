@@ -5,9 +5,6 @@ internal import NIOCore
 internal import Synchronization
 
 extension MeshNetwork {
-    /// Gets the protocols that a seed speaks, and throws to end the join before the seed learns of this node.
-    public typealias SeedCheck = @Sendable (ClosedRange<UInt8>) throws -> Void
-
     /// Of the failed attempts to join, the first few are logged, and then one in so many.
     private static let attemptsPerWarning = 30
     /// From an open stream to being known to each other.
@@ -16,10 +13,10 @@ extension MeshNetwork {
     /// Tries the seeds, every address of each, until one has told who is in the mesh or a member came by itself; tries
     /// again every second, for as long as it takes. Throws when a seed answers that it wants nothing of this node,
     /// which no retry fixes, and when the task is cancelled.
-    public func join(seeds: [HostAndPort], check: SeedCheck? = nil) async throws {
+    public func join(seeds: [HostAndPort]) async throws {
         for attempt in 0... {
             try Task.checkCancellation()
-            let (refusal, failures) = try await self.tryOnce(seeds, check: check)
+            let (refusal, failures) = try await self.tryOnce(seeds)
             guard let failures else { return }
             if let refusal { throw refusal }
             // Jitter, so that nodes started together do not knock together.
@@ -65,13 +62,13 @@ extension MeshNetwork {
     }
 
     /// `failures` is nil when this node is in.
-    private func tryOnce(_ seeds: [HostAndPort], check: SeedCheck?) async throws -> (
+    private func tryOnce(_ seeds: [HostAndPort]) async throws -> (
         refusal: TransportError?, failures: [String]?
     ) {
         var failures: [String] = []
         var refusal: TransportError?
         for seed in seeds {
-            switch try await self.knock(at: seed, check: check) {
+            switch try await self.knock(at: seed) {
             case .met: return (nil, nil)
             case .missed(let reasons, let isFinal):
                 failures += reasons
@@ -126,7 +123,7 @@ extension MeshNetwork {
         case missed([String], refusal: TransportError?)
     }
 
-    private func knock(at seed: HostAndPort, check: SeedCheck? = nil) async throws -> Knock {
+    private func knock(at seed: HostAndPort) async throws -> Knock {
         let endpoints: [Endpoint]
         do { endpoints = try await Resolver.resolve(seed) } catch {
             self.state.withLock { $0.seedFailures[seed] = error.description }
@@ -138,7 +135,7 @@ extension MeshNetwork {
         for endpoint in endpoints {
             self.warnIfLoopback(towardsSeed: endpoint)
             do {
-                let id = try await self.enter(through: endpoint, check: check)
+                let id = try await self.enter(through: endpoint)
                 self.state.withLock { $0.seedFailures[seed] = nil }
                 return .met(id)
             } catch let failure as DialFailure {
@@ -192,18 +189,10 @@ extension MeshNetwork {
     }
 
     /// Who answered there, once each knows the other.
-    private func enter(through endpoint: Endpoint, check: SeedCheck?) async throws -> NodeID {
+    private func enter(through endpoint: Endpoint) async throws -> NodeID {
         let promise = self.makePromise(of: NodeID.self)
         let isRunning = self.onStreams { streams in
-            streams.connect(to: endpoint) { result in
-                do {
-                    let seed = try result.get()
-                    if let protocols = streams.open[seed]?.peer?.hello.protocols { try check?(protocols) }
-                    promise.succeed(seed)
-                } catch {
-                    promise.fail(error)
-                }
-            }
+            streams.connect(to: endpoint) { promise.completeWith($0.mapError { $0 as any Error }) }
         }
         if !isRunning { promise.fail(DialFailure.ended) }
         let seed = try await promise.futureResult.get()
@@ -244,6 +233,9 @@ extension DialFailure {
             case .unsupportedVersion:
                 "uses a different protocol version than this node, which uses \(ProtocolVersion.current): "
                     + "all nodes of a mesh need compatible meshnode versions; 'meshnode members' shows them"
+            case .olderRelease: "\(StreamRefusal.olderReleaseCause): \(StreamRefusal.olderReleaseFix)"
+            case .unknownMeshVersion:
+                "runs 0.7.0, and does not know its mesh's version yet; if that lasts, \(StreamRefusal.olderReleaseFix)"
             case .notAdmitted: "does not admit this node"
             case .isHTTP: "is an HTTP port: use the node's --bind port, 7946 by default"
             case .busy: "is busy"

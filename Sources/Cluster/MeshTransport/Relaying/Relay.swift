@@ -34,7 +34,7 @@ final class Relay {
         for (node, connection) in self.streams.open {
             if connection.lastReceived > self.lastTick {
                 self.heard(node)
-            } else if connection.relays, connection.lastUsed > connection.lastReceived {
+            } else if connection.lastUsed > connection.lastReceived {
                 self.links.awaits(node)
             }
         }
@@ -72,7 +72,7 @@ final class Relay {
         let local = self.streams.context.identity.id
         let others = self.directory.placeable.filter { $0 != node && $0 != local && !self.links.isSilent($0) }
             .shuffled()
-        for relay in others.filter({ self.streams.open[$0]?.relays == true }).prefix(Self.candidatesMax) {
+        for relay in others.filter({ self.streams.open[$0] != nil }).prefix(Self.candidatesMax) {
             self.send(RelayFrame(peer: node, content: .ping), to: relay)
         }
         if isOverdue, let other = others.first(where: { self.streams.open[$0] == nil }) { self.streams.ping(other) }
@@ -155,9 +155,9 @@ final class Relay {
         self.send(RelayFrame(peer: peer, boot: self.streams.context.hello.boot, content: .lost), to: node)
     }
 
-    /// An older member would close its stream at a `relay` frame.
+    /// Sends only over a stream that is open. Returns whether the frame was queued.
     @discardableResult
     private func send(_ frame: RelayFrame, to node: NodeID) -> Bool {
-        self.streams.open[node]?.relays == true && self.streams.send(frame.encoded, to: node)
+        self.streams.open[node] != nil && self.streams.send(frame.encoded, to: node)
     }
 }

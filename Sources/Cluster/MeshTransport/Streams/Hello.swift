@@ -12,13 +12,11 @@ public struct Hello: Hashable, Sendable {
     static let bytes = 8 + 8 + 1 + 1 + 18 + 1 + 1
 
     public var boot: Boot
-    /// Lowest and highest version spoken.
+    /// The protocols that the node accepts of its peers. The lowest rises with the version of its mesh.
     public var protocols = ProtocolVersion.spoken
     /// Where the node listens, not where this connection comes from.
     public var endpoint: Endpoint
     var traffic = Traffic.all
-    /// The node answers pings and understands `relay` frames. Releases up to 0.2.0 do neither.
-    var relays = true
 
     var encoded: [UInt8] {
         var writer = WireWriter()
@@ -28,7 +26,8 @@ public struct Hello: Hashable, Sendable {
         writer.write(self.protocols.upperBound)
         writer.write(self.endpoint)
         writer.write(self.traffic.rawValue)
-        writer.write(self.relays ? 1 : 0 as UInt8)
+        // The flag for pings and `relay` frames, without which 0.7.0 sends neither.
+        writer.write(1 as UInt8)
         return writer.bytes
     }
 
@@ -51,6 +50,14 @@ public struct Hello: Hashable, Sendable {
         }
         guard let traffic = Traffic(rawValue: try reader.read()) else { throw WireError(.unknownKind, at: 36) }
         self.traffic = traffic
-        self.relays = reader.remaining == 0 ? false : try reader.read(UInt8.self) & 1 == 1
+    }
+
+    /// Refuses the sender of this hello unless it shares a protocol with this node, and itself refuses every node
+    /// before `ProtocolVersion.previous`. Otherwise it could pass this node's entries on to one that cannot read them.
+    func requireProtocol(among own: ClosedRange<UInt8>) throws(StreamRefusal) {
+        guard self.protocols.upperBound >= ProtocolVersion.previous else { throw .olderRelease }
+        guard self.protocols.overlaps(own) else { throw .unsupportedVersion }
+        guard self.protocols.lowerBound != ProtocolVersion.layout else { throw .unknownMeshVersion }
+        guard self.protocols.lowerBound >= ProtocolVersion.previous else { throw .olderRelease }
     }
 }

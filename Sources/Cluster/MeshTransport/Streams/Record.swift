@@ -15,7 +15,7 @@ public enum RecordKind: UInt8, Sendable {
     case keepalive = 4
     /// The sender closes on purpose; its end is no sign of death.
     case goodbye = 5
-    /// A piece of the heartbeats that pass a long frame of the control lane. Since protocol 11.
+    /// A piece of the heartbeats that pass a long frame of the control lane.
     case heartbeats = 6
 }
 

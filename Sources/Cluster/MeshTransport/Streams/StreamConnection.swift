@@ -110,7 +110,6 @@ final class StreamConnection: ChannelInboundHandler {
     /// The network has taken us to the other end.
     var isConnected: Bool { self.context?.channel.isActive ?? false }
     var isOpen: Bool { if case .open = self.phase { true } else { false } }
-    var relays: Bool { self.peer?.hello.relays ?? false }
     var remoteAddress: String { self.context?.remoteAddress.flatMap { Endpoint($0) }?.description ?? "?" }
     var ends: (local: Endpoint, remote: Endpoint)? {
         guard let local = self.context?.localAddress.flatMap({ Endpoint($0) }),
@@ -278,7 +277,7 @@ final class StreamConnection: ChannelInboundHandler {
         let socket = try? self.context?.channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(
             of: NIOBSDSocket.Handle.self
         ) { $0 }
-        self.writer = StreamWriter(peer.send, socket: socket, peer: peer.hello, counters: self.counters)
+        self.writer = StreamWriter(peer.send, socket: socket, counters: self.counters)
     }
 
     private func opened() {

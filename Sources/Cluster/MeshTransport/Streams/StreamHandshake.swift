@@ -14,6 +14,15 @@ public enum StreamRefusal: String, Error, Hashable, Sendable, CaseIterable {
     case unwelcome
     /// The other side speaks HTTP: a client that took this port for the other one, or this node took theirs for it.
     case isHTTP
+    /// The other side is older than 0.7.0, or still exchanges entries with a node that is.
+    case olderRelease
+    /// The other side runs 0.7.0 and has not learned its mesh's version, so it would exchange entries with any release.
+    case unknownMeshVersion
+
+    /// The cause of `olderRelease`, as the predicate of a sentence about the other node.
+    public static let olderReleaseCause = "runs a release before 0.7.0, or is in a mesh that still has one"
+    public static let olderReleaseFix =
+        "upgrade every node to 0.7.0 first, one at a time, or stop every node and start them all on this release"
 
     public var code: UInt8? {
         switch self {
@@ -37,10 +46,13 @@ public enum StreamRefusal: String, Error, Hashable, Sendable, CaseIterable {
     /// Trying again will not help: the token, the mesh or the software is another.
     var isFinal: Bool {
         switch self {
-        case .unsupportedVersion, .unknownKey, .wrongMesh, .notAdmitted, .isHTTP: true
+        case .unsupportedVersion, .unknownKey, .wrongMesh, .notAdmitted, .isHTTP, .olderRelease: true
         default: false
         }
     }
+
+    /// The other side's hello allows protocols below `ProtocolVersion.previous`.
+    var isOfOlderProtocol: Bool { self == .olderRelease || self == .unknownMeshVersion }
 }
 
 /// What both sides of a handshake know beforehand.
@@ -69,7 +81,7 @@ public struct SecuredPeer: Sendable {
         guard let publicKey = noise.remoteStatic else { throw .handshakeFailed }
         self.id = NodeIdentity.nodeID(of: publicKey)
         do { self.hello = try Hello(decoding: payload) } catch { throw .malformed }
-        guard self.hello.protocols.overlaps(own.protocols) else { throw .unsupportedVersion }
+        try self.hello.requireProtocol(among: own.protocols)
         (self.send, self.receive) = noise.split()
     }
 }

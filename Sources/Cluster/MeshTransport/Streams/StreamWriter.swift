@@ -49,14 +49,12 @@ final class StreamWriter: Sendable {
 
     private let state: Mutex<State>
     private let counters: StreamCounters
-    private let heartbeatsMayPass: Bool
 
     /// Everything written to `socket` before has left it.
-    init(_ cipher: CipherState, socket: Int32?, peer: Hello, counters: StreamCounters) {
+    init(_ cipher: CipherState, socket: Int32?, counters: StreamCounters) {
         let descriptor = socket.map { fcntl($0, F_DUPFD_CLOEXEC, 0) } ?? -1
         self.state = Mutex(State(cipher, descriptor: descriptor, at: .now()))
         self.counters = counters
-        self.heartbeatsMayPass = peer.protocols.upperBound >= ProtocolVersion.fifthRunFormat
     }
 
     deinit { self.close() }
@@ -102,7 +100,7 @@ final class StreamWriter: Sendable {
 
     /// Appends a record of frames, if there are any.
     private func encrypt(from outboxes: Outboxes, for node: NodeID, at now: Instant, _ state: State) -> Bool {
-        if self.heartbeatsMayPass, !state.control.isEmpty, let heartbeat = outboxes.takeHeartbeat(for: node) {
+        if !state.control.isEmpty, let heartbeat = outboxes.takeHeartbeat(for: node) {
             self.encrypt(passing: heartbeat, at: now, state)
             return true
         }

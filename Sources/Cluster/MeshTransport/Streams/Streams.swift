@@ -186,7 +186,8 @@ final class Streams: StreamOwner {
         self.backOff(node)
         if case .failure(let failure) = result, self.open[node] == nil { self.directory.note(failure, of: node) }
         // A refusal has crossed the link in both directions.
-        if case .failure(.refused(let reason)) = result, reason.code != nil || reason == .unwelcome,
+        if case .failure(.refused(let reason)) = result,
+            reason.code != nil || reason == .unwelcome || reason.isOfOlderProtocol,
             self.relay.links.relay(to: node) == nil
         {
             self.relay.heard(node)
@@ -197,6 +198,7 @@ final class Streams: StreamOwner {
             self.redialLost(node)
         case .failure(.refused(let reason)) where [.notAdmitted, .staleBoot, .cloned].contains(reason):
             self.events.lockedOut(node, reason)
+        case .failure(.refused(.olderRelease)): self.warnOfOlderRelease(on: node)
         // The other side has, or is about to have, a stream of its own making to us: the frames wait for it.
         case .failure(.refused(.duplicate)): return
         case .failure(.connectionRefused):
@@ -217,6 +219,16 @@ final class Streams: StreamOwner {
             metadata: [
                 "member": "\(self.directory.name(of: node) ?? node.description)",
                 "mend": "'meshnode status' shows which, and the fix",
+            ])
+    }
+
+    private func warnOfOlderRelease(on node: NodeID) {
+        guard self.lockedOutLog.admit(node, at: .now()) != nil else { return }
+        self.logger.warning(
+            "a member \(StreamRefusal.olderReleaseCause)",
+            metadata: [
+                "member": "\(self.directory.name(of: node) ?? node.description)",
+                "hint": "\(StreamRefusal.olderReleaseFix)",
             ])
     }
 

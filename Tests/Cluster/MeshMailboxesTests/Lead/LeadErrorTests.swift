@@ -48,9 +48,9 @@ import Testing
         #expect(try self.letters(of: group).map(\.id) == [id(1)])
     }
 
-    @Test("the actor that sent the message gets no failure, so it cannot loop", arguments: [true, false])
-    func sender(isUpgraded: Bool) throws {
-        let group = self.group(TestKinds(usesReliableActors: isUpgraded))
+    @Test("the actor that sent the message gets no failure, so it cannot loop")
+    func sender() throws {
+        let group = self.group()
         let envelope = Envelope(Message(id: id(1), body: [1]), replyTo: path("/hosted/sender"))
         group.inject([.enqueue(Enqueue(Letter(path("/hosted/a"), envelope)))])
         self.runAll(group)
@@ -71,14 +71,6 @@ import Testing
         group.send(1, to: "/system/a")
         self.runAll(group)
         #expect(try group.ran == [1] && self.letters(of: group).isEmpty)
-    }
-
-    @Test("beside an older member, the message is an ordinary dead letter") func olderMember() throws {
-        let group = self.group(TestKinds(usesReliableActors: false))
-        group.send(1, to: "/hosted/a")
-        group.send(2, to: "/hosted/a")
-        self.runAll(group)
-        #expect(try group.ran == [1, 2] && self.letters(of: group).map(\.quota) == [.standard])
     }
 
     @Test("a flood of them evicts no other dead letter, and does not slow the retry of a crash") func flood() throws {

@@ -9,8 +9,6 @@ struct TestKinds: ActorKinds {
     var mailboxLimit = 100
     var retry = RetryPolicy.standard
     var revision: UInt64 = 0
-    var usesExtensions = false
-    var usesReliableActors = true
     let changes = KindChanges()
 
     private static var system: ActorKind {

@@ -19,8 +19,8 @@ struct LeadOperatorTests {
     }
 
     /// An actor with a state and a timer that fires every second.
-    private func ticking(at text: String, replicas: Int = 1, usesExtensions: Bool = true) throws -> LeadGroup {
-        let kinds = TestKinds(mailboxLimit: 1_000, usesExtensions: usesExtensions, usesReliableActors: usesExtensions)
+    private func ticking(at text: String, replicas: Int = 1) throws -> LeadGroup {
+        let kinds = TestKinds(mailboxLimit: 1_000)
         let group = LeadGroup.ready(replicas: replicas, kinds: kinds)
         group.call(1, to: text)
         group.settle()
@@ -55,16 +55,6 @@ struct LeadOperatorTests {
         #expect(group.record(of: "/hosted/a")?.count == 1)
     }
 
-    @Test("until every member is upgraded, the log gets only commands of the first release")
-    func oldMembers() throws {
-        let group = try self.ticking(at: "/hosted/a", usesExtensions: false)
-        group.pass(.milliseconds(3_500))
-        let effects = group.commands.joined().compactMap {
-            if case .timerFired(let fired) = $0 { fired.effect } else { nil }
-        }
-        #expect(effects == [.post, .post, .post])
-    }
-
     @Test(
         "erasing removes timers, messages of several pages and the state, and tells callers", arguments: [false, true])
     func erases(isDefined: Bool) throws {
@@ -96,7 +86,7 @@ struct LeadOperatorTests {
 
     @Test("a message that arrives during an erasure finds an empty state")
     func arrivesMeanwhile() {
-        let group = LeadGroup.ready(kinds: TestKinds(usesExtensions: true))
+        let group = LeadGroup.ready()
         group.count()
         group.call(1, to: "/inline/a")
         group.settle()

@@ -45,11 +45,9 @@ import Testing
         #expect(group.log.allSatisfy { $0.payload.count <= LogEntry.proposalBytesMax })
     }
 
-    @Test("the log gets no long reply beside an older member, nor from the node's own actors") func notKept() {
-        let older = self.answered(at: "/hosted/a", kinds: TestKinds(usesReliableActors: false))
-        for group in [older, self.answered(at: "/system/a")] {
-            #expect(group.error(to: 2)?.code == .tooLarge)
-            #expect(group.log.allSatisfy { $0.payload.count < Self.reply.count })
-        }
+    @Test("the log gets no long reply from the node's own actors") func notKept() {
+        let group = self.answered(at: "/system/a")
+        #expect(group.error(to: 2)?.code == .tooLarge)
+        #expect(group.log.allSatisfy { $0.payload.count < Self.reply.count })
     }
 }

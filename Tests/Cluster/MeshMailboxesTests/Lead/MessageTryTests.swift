@@ -31,13 +31,4 @@ import Testing
         let expected = ["\(first)-0", "\(first)-0", "\(first)-1", "\(first)-1", "\(first)-1", "\(second)-0"]
         #expect(group.runs.map(\.order.messageTry?.description) == expected)
     }
-
-    @Test("beside an older member, an order has no try and the log counts no errors") func olderMember() throws {
-        let group = LeadGroup.ready(kinds: TestKinds(retry: Self.retry, usesReliableActors: false))
-        group.send(1, to: "/hosted/a")
-        group.settle()
-        try self.fail(group, FailureType("busy"))
-        #expect(group.runs.map(\.order.messageTry) == [nil, nil])
-        #expect(group.record(of: "/hosted/a")?.encoded().first == 1)
-    }
 }

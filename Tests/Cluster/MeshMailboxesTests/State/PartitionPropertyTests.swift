@@ -100,7 +100,7 @@ import Testing
     /// No leader makes reentrant turns yet, so no simulated mesh could find this.
     @Test("a replica that applies a reentrant turn twice is found within 500 seeds") func repeatedTurn() throws {
         var rules = Self.rules
-        rules.flaw = .reentrantTurnRepeated
+        rules.planted = Planted(.reentrantTurnRepeated)
         for seed in UInt64(1)...500 {
             var generator = CommandGenerator(seed: seed)
             var model = ModelPartition(rules: Self.rules)

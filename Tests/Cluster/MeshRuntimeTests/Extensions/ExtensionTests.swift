@@ -143,31 +143,26 @@ import Testing
         }
     }
 
-    @Test("extensions wait for the last older member, and older nodes are refused from then on")
+    @Test("the current formats wait for the last member of the previous release, which is refused from then on")
     func gate() async throws {
         try await withDirectory { directory in
             let mesh = TestMesh()
             let old = NodeID(high: 0, low: 2)
-            mesh.setVersion(1, of: old)
+            mesh.setVersion(MeshVersion.previous, of: old)
             let second = try await TestNode(2, in: mesh, directory: directory)
+            #expect(!second.runtime.knowsMesh && second.runtime.protocols == 13...14)
             let first = try await TestNode(1, in: mesh, directory: directory, begins: true)
-            _ = try await first.runtime.apply([try definition("echo", "/echo/{key}")])
-            let refusal = await code { _ = try await first.runtime.apply([try agentDefinition("a")]) }
-            #expect(refusal?.code == .unavailable && refusal?.message.hasSuffix("node2") == true)
-            #expect(await code { try await first.runtime.delete(definition: "agent/a") }?.code == .unavailable)
-            #expect(first.runtime.protocols == 6...13)
-            mesh.setVersion(MeshVersion.extensions, of: old)
-            try await eventually("both know") { [first, second].allSatisfy { $0.runtime.protocols == 7...13 } }
-            #expect(first.runtime.meshVersion < MeshVersion.partitionKeys)
-            mesh.setVersion(MeshVersion.partitionKeys, of: old)
-            try await eventually("both use keys of partitions") {
-                [first, second].allSatisfy { $0.runtime.meshVersion >= MeshVersion.partitionKeys }
-            }
+            try await second.runtime.awaitMesh()
             _ = try await first.runtime.apply([try agentDefinition("a")])
+            #expect(second.runtime.meshVersion == MeshVersion.previous && first.runtime.protocols == 13...14)
+            let refusal = await code { try first.runtime.require(.currentFormats, for: "examples") }
+            #expect(refusal?.code == .conflict && refusal?.message == "examples need every member at this release")
+            mesh.setVersion(MeshVersion.current, of: old)
+            try await eventually("both know") { [first, second].allSatisfy { $0.runtime.supports(.currentFormats) } }
             await second.stop()
             await first.stop()
             let again = try await TestNode(2, in: mesh, directory: directory)
-            #expect(again.runtime.protocols == 8...13 && again.runtime.definition(named: "agent/a") != nil)
+            #expect(again.runtime.protocols == 14...14 && again.runtime.definition(named: "agent/a") != nil)
             await again.stop()
         }
     }

@@ -113,7 +113,7 @@ func withExtendedNodes(
         if count == 3 { try await haveThreeVoters(nodes) }
         for node in nodes {
             try await eventually("extensions are on") {
-                await code { try await node.runtime.requireExtensions() } == nil
+                await code { try await node.runtime.awaitMesh() } == nil
             }
         }
         try await body(nodes, extensions, mesh)

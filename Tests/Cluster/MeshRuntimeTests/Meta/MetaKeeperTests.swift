@@ -297,10 +297,10 @@ private struct Mesh {
 
 @Suite("Raising the version of log entries")
 struct VersionRaiseTests {
-    /// A settled mesh whose last member runs the older version.
+    /// A settled mesh whose last member runs the previous release.
     private static func mixed(members: UInt64) -> Mesh {
         var mesh = Mesh(members: members)
-        mesh.members[Int(members) - 1].supports = 1
+        mesh.members[Int(members) - 1].supports = MeshVersion.previous
         Self.settle(&mesh)
         return mesh
     }
@@ -316,27 +316,39 @@ struct VersionRaiseTests {
     func fresh() {
         var mesh = Mesh(members: 1)
         mesh.look()
-        #expect(mesh.state.entryVersion == MeshVersion.entries)
+        #expect(mesh.state.entryVersion == MeshVersion.current)
         mesh.join(2)
-        mesh.members[1].supports = 1
+        mesh.members[1].supports = MeshVersion.previous
         #expect(mesh.look().commands.isEmpty)
     }
 
     @Test("it follows the upgrade of the last member")
     func upgrade() {
         var mesh = Self.mixed(members: 3)
-        #expect(mesh.state.entryVersion == 1)
-        mesh.members[2].supports = MeshVersion.extensions
+        #expect(mesh.state.entryVersion == MeshVersion.previous)
+        mesh.members[2].supports = MeshVersion.current
         Self.settle(&mesh)
-        #expect(mesh.state.entryVersion == MeshVersion.extensions)
-        mesh.members[2].supports = MeshVersion.partitionKeys
-        Self.settle(&mesh)
-        #expect(mesh.state.entryVersion == MeshVersion.partitionKeys)
-        for version in MeshVersion.thirdRunFormat...MeshVersion.entries {
-            mesh.members[2].supports = version
-            Self.settle(&mesh)
-            #expect(mesh.state.entryVersion == version)
+        #expect(mesh.state.entryVersion == MeshVersion.current)
+    }
+
+    @Test(
+        "a stopped mesh of any version reaches the previous one with a quorum, and the current one with all members",
+        arguments: 1..<MeshVersion.previous)
+    func stopped(stored: UInt16) {
+        var mesh = Mesh(members: 3)
+        let recorded = mesh.members.map {
+            AdmittedMember(id: $0.id, name: $0.name, endpoint: $0.endpoint, supports: stored)
         }
+        mesh.apply(.found(partitions: Mesh.placement.partitions, recorded[2]))
+        for member in recorded { mesh.apply(.admit(member)) }
+        mesh.apply(.raiseVersion(stored))
+        #expect(mesh.state.entryVersion == stored)
+        let last = mesh.members.removeLast()
+        Self.settle(&mesh)
+        #expect(mesh.state.entryVersion == MeshVersion.previous)
+        mesh.members.append(last)
+        Self.settle(&mesh)
+        #expect(mesh.state.entryVersion == MeshVersion.current)
     }
 
     @Test("a member without replicas blocks it only while it runs")
@@ -347,10 +359,10 @@ struct VersionRaiseTests {
         mesh.members[3].labels = [ReplicaRole.requestTag]
         mesh.apply(.admit(admitted))
         Self.settle(&mesh)
-        #expect(mesh.state.entryVersion == 1)
+        #expect(mesh.state.entryVersion == MeshVersion.previous)
         mesh.members[3].health = .dead(since: mesh.now)
         Self.settle(&mesh)
-        #expect(mesh.state.entryVersion == MeshVersion.entries)
+        #expect(mesh.state.entryVersion == MeshVersion.current)
     }
 
     @Test("an older member that is dead blocks it until its replicas are replaced", arguments: [3, 4] as [UInt64])
@@ -358,9 +370,9 @@ struct VersionRaiseTests {
         var mesh = Self.mixed(members: members)
         mesh.members[Int(members) - 1].health = .dead(since: mesh.now)
         Self.settle(&mesh)
-        #expect(mesh.state.entryVersion == 1)
+        #expect(mesh.state.entryVersion == MeshVersion.previous)
         mesh.now = mesh.now + mesh.state.settings.replaceAfter
         Self.settle(&mesh)
-        #expect(mesh.state.entryVersion == (members == 4 ? MeshVersion.entries : 1))
+        #expect(mesh.state.entryVersion == (members == 4 ? MeshVersion.current : MeshVersion.previous))
     }
 }

@@ -34,6 +34,18 @@ struct JoiningTests {
         await seed.stop()
     }
 
+    @Test(
+        "a seed of an older release, or of a mesh that has one, ends the join with the fix",
+        arguments: [12, 13] as [UInt8])
+    func olderSeed(highest: UInt8) async throws {
+        let seed = try await TestNode.start(self.mesh, protocols: 12...highest)
+        let guest = try await TestNode.start(self.mesh)
+        let error = await #expect(throws: TransportError.self) { try await guest.network.join(seeds: [seed.seed]) }
+        #expect(error?.code == .refusedBySeed && error?.description.hasSuffix(StreamRefusal.olderReleaseFix) == true)
+        #expect(seed.network.placeable == [seed.id])
+        for node in [seed, guest] { await node.stop() }
+    }
+
     @Test("a node that is not admitted is told so")
     func notAdmitted() async throws {
         struct Nobody: Admission { func admits(_ node: NodeID, boot: Boot) -> Bool { false } }

@@ -27,6 +27,7 @@ final class TestNode: Sendable {
         _ mesh: TestMesh, name: String = "node", host: String? = nil, port: UInt16 = 0,
         advertise: HostAndPort? = nil, identity: NodeIdentity = .generate(), epoch: UInt64 = 1,
         membership: Membership.Configuration = .patient, admission: any Admission = OpenAdmission(),
+        protocols: ClosedRange<UInt8> = ProtocolVersion.spoken,
         keepKeys: @escaping @Sendable (MeshKeys) throws -> Void = { _ in }
     ) async throws -> TestNode {
         var configuration = MeshNetwork.Configuration(
@@ -37,7 +38,7 @@ final class TestNode: Sendable {
         configuration.keepKeys = keepKeys
         let network = MeshNetwork(
             configuration, admission: admission, logger: Logger(label: name) { _ in SwiftLogNoOpLogHandler() })
-        let frames = FrameLog()
+        let frames = FrameLog(protocols: protocols)
         return TestNode(network, try await network.start(handler: frames), identity, frames)
     }
 
@@ -98,6 +99,9 @@ final class FrameLog: PeerHandler {
     }
 
     private let log = Mutex<[Entry]>([])
+    let protocols: ClosedRange<UInt8>
+
+    init(protocols: ClosedRange<UInt8> = ProtocolVersion.spoken) { self.protocols = protocols }
 
     func received(_ frame: PeerFrame, from node: NodeID) { self.log.withLock { $0.append(.frame(frame, node)) } }
     func disconnected(_ node: NodeID) { self.log.withLock { $0.append(.disconnected(node)) } }

@@ -50,6 +50,40 @@ struct StreamHandshakeTests {
         #expect(throws: StreamRefusal.malformed) { try responder.first([]) }
     }
 
+    @Test(
+        "both sides refuse a peer that is older than 0.7.0, or that accepts such nodes",
+        arguments: [
+            (13...14, 13...13, nil), (13...14, 13...14, nil), (13...14, 14...14, nil), (14...14, 13...14, nil),
+            (13...14, 12...12, .olderRelease), (13...14, 6...6, .olderRelease), (14...14, 6...12, .olderRelease),
+            (13...14, 12...13, .olderRelease), (13...14, 7...13, .olderRelease), (13...14, 6...13, .unknownMeshVersion),
+            (14...14, 13...13, .unsupportedVersion), (14...14, 6...13, .unsupportedVersion),
+            (13...14, 15...15, .unsupportedVersion),
+        ] as [(ClosedRange<UInt8>, ClosedRange<UInt8>, StreamRefusal?)])
+    func releases(own: ClosedRange<UInt8>, other: ClosedRange<UInt8>, expected: StreamRefusal?) throws {
+        func context(_ protocols: ClosedRange<UInt8>) -> StreamContext {
+            var hello = Hello(boot: Boot(epoch: 1, nonce: 9), endpoint: Endpoint(ipv4: 0x7F00_0001, port: 1))
+            hello.protocols = protocols
+            return StreamContext(identity: .generate(), cluster: self.mesh.cluster, keys: self.mesh.keys, hello: hello)
+        }
+        func refusal(_ step: () throws -> Void) -> StreamRefusal? {
+            do { try step() } catch { return error as? StreamRefusal }
+            return nil
+        }
+        var dialling = InitiatorHandshake(context(own))
+        var dialled = ResponderHandshake(context(other))
+        let second = try dialled.first(dialling.first())
+        let ofInitiator = refusal { _ = try dialling.second(second) }
+        #expect(ofInitiator == expected)
+
+        // A peer that has no protocol in common hangs up before it sends its hello.
+        guard own.overlaps(other) else { return }
+        var initiator = InitiatorHandshake(context(other))
+        var responder = ResponderHandshake(context(own))
+        let third = try initiator.second(responder.first(initiator.first())).reply
+        let ofResponder = refusal { _ = try responder.third(third) }
+        #expect(ofResponder == expected)
+    }
+
     @Test("the initiator understands every refusal", arguments: StreamRefusal.allCases)
     func codes(refusal: StreamRefusal) throws {
         guard let code = refusal.code else { return }

@@ -120,7 +120,7 @@ struct Callers {
 
     /// The first message under a key has expired untried. A repeat has a deadline of its own, so its router sends it again.
     mutating func sendBackRepetitions(of id: MessageID, at path: ActorPath, into effects: inout Effects) {
-        guard self.limits.flaw != .repetitionExpiresWithFirst else { return }
+        if self.limits.planted(.repetitionExpiresWithFirst) { return }
         for waiter in self.waiters.takeRepetitions(of: id) {
             let error = MeshError(
                 .unavailable, "the first message to \(path) under this idempotency key expired before its turn",

@@ -220,7 +220,9 @@ struct Outbox: Sendable {
             gauge.state.outbox(to: destination)?.stream == answer.stream
         else { return }
         self.flows[destination]?.inFlight = nil
-        switch self.limits.flaw == .deliveredUnheard ? .expects(inFlight.through + 1) : answer.verdict {
+        var verdict = answer.verdict
+        if self.limits.planted(.deliveredUnheard) { verdict = .expects(inFlight.through + 1) }
+        switch verdict {
         case .expects(let next) where next > flow.delivered:
             // The destination may have more from an earlier leader. That is delivered again, to learn its size.
             let gone = self.flows[destination]?.advance(through: min(next - 1, inFlight.through)) ?? []

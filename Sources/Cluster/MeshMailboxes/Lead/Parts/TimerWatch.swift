@@ -17,8 +17,7 @@ struct TimerWatch: Sendable {
         case armed([ArmedTimer])
         /// `agreedWall` is the time by the clocks of a quorum, if one has been heard.
         case wake(agreedWall: UInt64?)
-        /// With `coalesces`, a repeating timer queues no tick while its last one waits.
-        case read([StorageEntry], coalesces: Bool)
+        case read([StorageEntry])
         case applied(TimerFired)
         case refused(TimerFired)
     }
@@ -63,7 +62,7 @@ struct TimerWatch: Sendable {
         switch input {
         case .armed(let timers): for timer in timers { self.note(timer.due) }
         case .wake(let agreedWall): self.readIfDue(by: agreedWall, at: now, into: &effects)
-        case .read(let entries, let coalesces): self.fire(entries, coalesces: coalesces, into: &effects)
+        case .read(let entries): self.fire(entries, into: &effects)
         case .applied(let fired): self.forget(fired)
         case .refused(let fired):
             self.forget(fired)
@@ -93,7 +92,7 @@ struct TimerWatch: Sendable {
         effects.append(.read(.range(prefix: dues, start: dues, limit: limit, bytesMax: Self.readBytesMax)))
     }
 
-    private mutating func fire(_ entries: [StorageEntry], coalesces: Bool, into effects: inout [Effect]) {
+    private mutating func fire(_ entries: [StorageEntry], into effects: inout [Effect]) {
         guard let wall = self.readingAt.take() else { return }
         for entry in entries {
             guard let (due, path, timer) = try? PartitionKeys.timer(ofDue: entry.key),
@@ -105,7 +104,8 @@ struct TimerWatch: Sendable {
             }
             // All missed occurrences fire as one.
             let next = record.schedule.isEmpty ? nil : self.schedules.next(of: record.schedule, after: max(due, wall))
-            let effect: TimerFired.Effect = next != nil && coalesces ? .coalesce : .post
+            // A repeating timer queues no tick while its last one waits.
+            let effect: TimerFired.Effect = next == nil ? .post : .coalesce
             effects.append(
                 .propose(
                     TimerFired(path: path, timer: timer, occurrence: record.occurrence, next: next, effect: effect)))
