@@ -23,7 +23,7 @@ internal import UnixSignals
 
 /// The daemon: network, storage, runtime and gateway put together. Decides nothing that a part could decide.
 package struct Daemon: Sendable {
-    package static let version = "0.7.0"
+    package static let version = "0.8.0"
 
     /// Closer together, two signals are one request.
     private static let signalsApart = Duration.milliseconds(500)
@@ -394,7 +394,7 @@ package struct Daemon: Sendable {
             metrics: metrics, limits: limits, logger: Logger(label: "http"))
     }
 
-    /// Lets the directory's format follow the mesh's version. Until that is `current`, a node can go back to 0.7.0.
+    /// Lets the directory's format follow the mesh's version. Until that is `current`, a node can go back to 0.8.0.
     private func raiseFormat() async throws {
         // A disk that is full for a moment must not end the daemon.
         func record(_ format: DataDirectory.Format) async throws {

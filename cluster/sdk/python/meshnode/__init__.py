@@ -65,7 +65,7 @@ globals()["__getattr__"] = _functools.partial(
     _counterparts.missing, __name__, _counterparts.ACTOR_NAMES | _counterparts.FLOW_NAMES
 )
 
-__version__ = "0.7.0"
+__version__ = "0.8.0"
 
 __all__ = [
     "Actor",
