@@ -37,7 +37,7 @@ struct ActorStep {
         step.input = self.call.givenArguments
         if let end = try await attempt.substitute(for: start, step) { return try Attempt.recorded(end).value }
         start.markOnce()
-        attempt.state.withLock { $0.mayHaveEffects = true }
+        attempt.notePossibleEffect()
         let end = try await attempt.placeAndWait(start, isOnce: true) { start in
             let hasBegun = attempt.record.lineage?.hasBegun(start) == true
             guard !hasBegun || start.facts?.isSettled == true else {
@@ -46,7 +46,7 @@ struct ActorStep {
             try self.checkEarlierTries(of: start)
             return .actor(try self.message())
         }
-        if end.error == nil { attempt.state.withLock { $0.hasEffect = true } }
+        if end.error == nil { attempt.effects.withLock { $0.noteEffect() } }
         return try Attempt.recorded(end).value
     }
 

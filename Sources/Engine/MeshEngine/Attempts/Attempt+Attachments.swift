@@ -14,7 +14,8 @@ extension Attempt {
     package func bytes(of file: ChatFile) async throws -> [UInt8]? { try await self.actors.bytes(of: file) }
 
     package func files(ofStep key: String) -> [ChatFile] {
-        self.state.withLock { $0.findings[key] ?? $0.history.steps[key]?.end?.findings }?.attachments?.files ?? []
+        let findings = self.findings.withLock { $0.byKey[key] } ?? self.withHistory { $0.steps[key]?.end?.findings }
+        return findings?.attachments?.files ?? []
     }
 
     package func record(files: [ChatFile], sources: [RunSource], of step: RunStep) async throws {
@@ -22,7 +23,7 @@ extension Attempt {
         let findings = Findings(
             attachments: files.isEmpty ? nil : try await self.actors.store(files),
             sources: sources.isEmpty ? nil : RunSource.merging(sources))
-        self.state.withLock { $0.findings[step.key] = findings }
+        self.findings.withLock { $0.record(findings, at: step.key) }
     }
 
     /// A child that gets the run's input also gets its files. The run ends after the child, and keeps their blob.
@@ -50,9 +51,9 @@ extension Attempt {
     func findingsForParent(at end: RunEnd) async throws -> Findings? {
         guard end.status == .completed, self.record.parent != nil else { return nil }
         let (ends, hasFound) = self.state.withLock { state in
-            let children = Array(state.children.ids.keys) + state.history.openSteps
-            let known = state.history.steps.values.compactMap(\.end) + [state.lastText].compactMap(\.self)
-            return (known + children.compactMap(self.inbox.end), !state.findings.isEmpty)
+            let children = self.children.withLock { Array($0.ids.keys) } + state.history.openSteps
+            let known = state.history.steps.values.compactMap(\.end) + [state.results.lastText].compactMap(\.self)
+            return (known + children.compactMap(self.inbox.end), self.findings.withLock { !$0.byKey.isEmpty })
         }
         // Only the journal has the order of the steps. Most runs have found nothing, and save this read.
         guard hasFound || end.workspace != nil || ends.contains(where: { $0.isTruncated == true || $0.findings != nil })

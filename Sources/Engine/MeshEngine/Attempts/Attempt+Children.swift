@@ -20,12 +20,12 @@ extension Attempt {
         var request = request
         if start.earlierChild != nil, try await ChildRetry.begin(start, &request, in: self) { return }
         start.childCall?.run = id
-        let isNew = self.state.withLock { $0.children.ids.updateValue(id, forKey: start.key) == nil }
+        let isNew = self.children.withLock { $0.add(id, at: start.key) }
         // A run that has ended reserves nothing for a child.
         guard self.record.open != nil else { return try await self.begin(start, .child(request)) }
         let counters = self.record.open?.ending == nil ? self.record.parent?.counters ?? [] : []
         // A child starts after the earlier ones, so it must not hold a permit that one of those still needs.
-        let isFirstInLine = self.state.withLock { $0.children.queued == 0 }
+        let isFirstInLine = self.children.withLock { !$0.hasQueue }
         if counters.isEmpty, isFirstInLine, let permit = engine.childStarts.take() {
             defer { permit.release() }
             return try await self.launch(request, as: id, at: start.key, isNew: isNew) { request, host in
@@ -45,11 +45,8 @@ extension Attempt {
     private func awaitTurn(announcing isSent: AsyncStream<Void>, below counters: [String]) async throws -> Permits
         .Permit?
     {
-        let earlier = self.state.withLock { state in
-            state.children.queued += 1
-            return exchange(&state.children.lastSent, with: isSent)
-        }
-        defer { self.state.withLock { $0.children.queued -= 1 } }
+        let earlier = self.children.withLock { $0.enterQueue(announcing: isSent) }
+        defer { self.children.withLock { $0.leaveQueue() } }
         if let earlier { await Task.immediate { for await _ in earlier {} }.value }
         try await self.awaitCancel(ifAnyStops: counters)
         return await self.service.engine.childStarts.wait(in: self.agent, timeout: Self.turnWaitMax)
@@ -111,11 +108,11 @@ extension Attempt {
 
     /// Children enter the journal in the order of their calls, however long another node takes to reserve a slot.
     private func begin(_ start: StepStart, inOrder request: RunRequest, reservingOn host: NodeID? = nil) async throws {
-        guard host != nil || self.state.withLock({ $0.children.lastSent != nil }) else {
+        guard host != nil || self.children.withLock({ $0.sendsInOrder }) else {
             return try await self.begin(start, .child(request))
         }
         let (engine, (isSent, sent)) = (self.service.engine, AsyncStream.makeStream(of: Void.self))
-        let earlier = self.state.withLock { exchange(&$0.children.lastSent, with: isSent) }
+        let earlier = self.children.withLock { $0.takePlace(announcing: isSent) }
         defer { sent.finish() }
         var (request, reserved) = (request, self.created(request))
         if let host, let id = start.child, var claim = await engine.executor.reserve(id, for: reserved, on: host) {
@@ -125,7 +122,7 @@ extension Attempt {
             let subscription = engine.live.subscribe(to: .completion(token: claim.token)) { [inbox = self.inbox] in
                 inbox.receive($0)
             }
-            self.state.withLock { $0.children.completions[start.key] = subscription }
+            self.children.withLock { $0.watch(start.key, with: subscription) }
         }
         // A canceled call waits too, because the next child waits only for this one.
         if let earlier { await Task.immediate { for await _ in earlier {} }.value }
@@ -136,13 +133,15 @@ extension Attempt {
     }
 
     /// Nil until the step has begun.
-    package func child(at key: String) -> String? {
-        self.state.withLock { $0.child(at: key) }
+    package func child(at key: String) -> String? { self.withHistory { self.child(at: key, in: $0) } }
+
+    func child(at key: String, in history: RunHistory) -> String? {
+        self.children.withLock { $0.ids[key] } ?? history.steps[key]?.start.child
     }
 
     /// In this run's partition, messages between the two need no outbox.
     private func id(ofChildAt key: String) -> String {
-        let (record, open) = self.state.withLock { ($0.history.record, $0.busy + $0.waits.awaited.count) }
+        let (record, open) = self.state.withLock { ($0.history.record, $0.openCount) }
         let id = record.child(at: key, of: self.id)
         let placement = self.service.engine.mesh.placement
         guard open <= Self.nearChildrenMax else { return id }

@@ -11,7 +11,7 @@ extension Attempt: RunHost {
     private static let divertedBytesMax = 256 << 10
 
     package var node: (any NodeRun)? { self }
-    package var isOver: Bool { self.isStopping || self.state.withLock { $0.isOver } }
+    package var isOver: Bool { self.isStopping || self.isClosed }
 
     package func step<Value: Codable & Sendable>(
         _ step: StepIdentity, once: Bool, _ body: (RunStep) async throws -> Value
@@ -32,17 +32,17 @@ extension Attempt: RunHost {
         }
     }
 
-    package func addBranches(_ count: Int) { self.change { $0.waits.branches += count } }
+    package func addBranches(_ count: Int) { self.change { $0.waits.addBranches(count) } }
 
     package func call(_ child: ChildCall, as step: StepIdentity) async throws -> JSONValue {
         var start = self.state.withLock { StepStart(step, in: $0.history) }
-        if self.state.withLock({ $0.children.areHidden }) { start.childCall?.isHidden = true }
+        if self.children.withLock({ $0.areHidden }) { start.childCall?.isHidden = true }
         if let end = try await self.substitute(for: start, step) { return try Self.recorded(end).value }
         let context: JSONValue = [child.session.map(JSONValue.string) ?? .null, .object(child.variables)]
         let item = child.session == nil && child.variables.isEmpty ? nil : self.item(for: context)
         let end = try await self.placeAndWait(start, item: item) { start in
             let version = InheritedVersion(
-                of: child.agent, from: self.state.withLock { $0.history.record.release == nil ? $0.worker : nil },
+                of: child.agent, from: self.record.release == nil ? self.worker : nil,
                 in: self.service.engine)
             var request = try self.ownersService.request(
                 for: RunStart(
@@ -75,9 +75,9 @@ extension Attempt: RunHost {
             return .child(request)
         }
         if end.isTruncated == true {
-            self.state.withLock { _ = $0.children.truncated.insert(step.key) }
+            self.children.withLock { $0.noteTruncation(at: step.key) }
             // A model is told with the result, and a batch's report marks the row.
-            if self.state.withLock({ $0.calls.link(of: start) == nil }), self.record.rows == nil {
+            if self.calls.withLock({ $0.link(of: start) == nil }), self.record.rows == nil {
                 await self.warn("the answer of the child \(child.agent) was cut off at its token limit", at: step.key)
             }
         }
@@ -97,7 +97,7 @@ extension Attempt: RunHost {
     )
         async throws -> Answer
     {
-        self.state.withLock { $0.mayHaveEffects = true }
+        self.notePossibleEffect()
         let approvers = approvers == Approvers() ? nil : approvers
         let prompt = Secrets.redactor.redact(prompt)
         var question = Question(
@@ -130,12 +130,16 @@ extension Attempt: RunHost {
     }
 
     package func receive(_ name: String, timeout: Duration?, as step: StepIdentity) async throws -> JSONValue {
-        self.state.withLock { $0.waits.receives[step.key] = name }
+        self.beginReceive(of: name, at: step.key)
         do { return try Self.recorded(try await self.signal(name, timeout: timeout, as: step)).value } catch {
             // The signal may have come just before the cancel.
             if Task.isCancelled, !self.isOver { await Task { await self.returnSignal(of: step.key) }.value }
             throw error
         }
+    }
+
+    func beginReceive(of name: String, at key: String) {
+        self.state.withLock { $0.waits.beginReceive(of: name, at: key) }
     }
 
     /// A replay gets all recorded outcomes at once, so only the journal knows which came first.
@@ -165,7 +169,7 @@ extension Attempt: RunHost {
     }
 
     package func returnSignal(of key: String) async {
-        guard let name = self.state.withLock({ $0.waits.receives.removeValue(forKey: key) }) else { return }
+        guard let name = self.state.withLock({ $0.waits.endReceive(at: key) }) else { return }
         if self.history.steps[key]?.end == nil { await self.refresh() }
         guard let end = self.recordedEnd(of: key), end.error == nil else { return }
         var signal = RunSignal(name: name, input: end.result ?? RawJSON.null)
@@ -200,12 +204,12 @@ extension Attempt: RunHost {
         next.keepBase(of: record)
         if record.parent?.sharesWorkspace == true { next.workspace = record.workspace }
         if !fits { next.code = record.open?.claim?.code ?? record.code }
-        self.state.withLock { [next] in $0.next = next }
+        self.state.withLock { [next] in $0.results.continueRun(as: next) }
     }
 
     package func recordedResult(of key: String) async throws -> JSONValue? {
         guard let end = self.recordedEnd(of: key) else { return nil }
-        self.state.withLock { $0.changeRetry { $0.path.reach(key, withInner: false) } }
+        self.reach(key, withInner: false)
         return try await self.values.whole(end).result?.value
     }
 

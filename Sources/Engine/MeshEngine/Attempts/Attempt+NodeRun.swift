@@ -17,7 +17,7 @@ extension Attempt: NodeRun {
 
     /// Nil unless the run is evaluated on a case.
     func caseConversation() async throws -> [ChatMessage]? {
-        if let given = self.state.withLock({ $0.filteredHistory }) { return given }
+        if let given = self.sessionNotes.withLock({ $0.filteredHistory }) { return given }
         return self.isEvaluated ? try await self.interceptor?.conversation(in: self) ?? [] : nil
     }
 
@@ -27,7 +27,7 @@ extension Attempt: NodeRun {
         return try await Task { try await SessionRun(self).messages(ofLast: count) }.value
     }
 
-    package func remember(_ message: ChatMessage) { self.state.withLock { $0.turn.remembered.append(message) } }
+    package func remember(_ message: ChatMessage) { self.sessionNotes.withLock { $0.remembered.append(message) } }
 
     package func keepSession(for timeToLive: Duration?, withEpisodes: Bool, shared: Bool, isCopied: Bool) async throws {
         guard let path = self.sessionPath else { return }
@@ -61,7 +61,7 @@ extension Attempt: NodeRun {
         return try await self.execute(start, mode: .lazy) { _ in #"{"ok":true}"# }.result?.value.text ?? ""
     }
 
-    package func hideChildren() { self.state.withLock { $0.children.areHidden = true } }
+    package func hideChildren() { self.children.withLock { $0.hide() } }
 
     package func stopRecording() { self.observer.turnOff() }
     package func replays(tool: String) -> Bool { self.interceptor?.replaces(tool: tool) == true }
@@ -83,6 +83,6 @@ extension Attempt: NodeRun {
         guard self.isEvaluated, case var messages = try await self.conversation(lastExchanges: .max), !messages.isEmpty
         else { return }
         try await change(&messages)
-        self.state.withLock { [messages] in $0.filteredHistory = messages }
+        self.sessionNotes.withLock { [messages] in $0.filteredHistory = messages }
     }
 }

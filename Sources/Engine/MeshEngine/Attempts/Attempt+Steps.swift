@@ -57,7 +57,7 @@ extension Attempt {
         let mode = afterWrites == nil ? mode : .once
         if mode == .once {
             start.markOnce()
-            self.state.withLock { $0.mayHaveEffects = true }
+            self.notePossibleEffect()
         }
         let wasRetried = mode == .once && !isSettled && self.record.lineage?.hasBegun(start) == true
         if mode == .background {
@@ -132,7 +132,7 @@ extension Attempt {
     /// An accepted command proves that only until its lease ends, since the node may have been frozen meanwhile.
     func holdLease() async throws {
         var lease = self.service.settings.lease
-        while self.state.withLock({ $0.leaseEnd <= .now }) {
+        while self.state.withLock({ $0.lease.end <= .now }) {
             try await self.commit(.renew(attempt: self.number, milliseconds: lease.wholeMilliseconds), lease: lease)
             lease = min(lease * 2, Leases.lengthMax)
         }
@@ -209,16 +209,16 @@ extension Attempt {
             }
         }
         self.change { state in
-            state.changed = .now
-            state.waits.awaited.insert(start.key)
+            state.noteActivity()
+            state.waits.suspend(at: start.key)
         }
         defer {
             // The run must not park before the next step has its place.
             self.leaveQueue(start.key)
             let wakes = self.state.withLock { state in
-                state.changed = .now
-                state.children.completions[start.key] = nil
-                state.waits.awaited.remove(start.key)
+                state.noteActivity()
+                self.children.withLock { $0.endWatch(of: start.key) }
+                state.waits.resume(at: start.key)
                 return state.awaitsStepEnd
             }
             if wakes || self.actors.mesh.isDraining { self.inbox.signal.fire() }
@@ -226,7 +226,7 @@ extension Attempt {
         let end: StepEnd
         do { end = try await self.inbox.value(for: start.key) { self.recordedEnd(of: start.key) } } catch {
             // A child that is canceled may have had effects.
-            self.state.withLock { $0.mayHaveEffects = true }
+            self.notePossibleEffect()
             try await self.commit(.cancelWait(attempt: self.number, key: start.key))
             throw error
         }
@@ -259,11 +259,8 @@ extension Attempt {
     /// Returns once the step may begin. The caller leaves the queue, also if this throws.
     private func queue(_ start: StepStart, in lane: StepQueue.Lane?) async throws -> StepStart {
         let key = start.key
-        let own = StepActivity.current == nil ? 0 : 1
-        let mayBegin = self.state.withLock { state in
-            let depth = own + StepKey.outerKeys(of: key).count { state.waits.queue.holders[$0] != nil }
-            return state.waits.queue.enter(key, lane ?? .work(depth: depth), in: state.history)
-        }
+        let isInStep = StepActivity.current != nil
+        let mayBegin = self.state.withLock { $0.waits.enterQueue(key, in: lane, isInStep: isInStep, $0.history) }
         guard !mayBegin else { return start }
         _ = try await self.inbox.value(for: key) { self.state.withLock { $0.waits.queue.holders[key] } }
         var start = start
@@ -271,7 +268,7 @@ extension Attempt {
         return start
     }
 
-    private func leaveQueue(_ key: String) { self.state.withLock { $0.waits.queue.leave(key) }.map(self.inbox.wake) }
+    private func leaveQueue(_ key: String) { self.state.withLock { $0.waits.leaveQueue(key) }.map(self.inbox.wake) }
 
     /// Like `whileBusy`, once there is room for the step.
     func inTurn(_ start: StepStart, hasBegun: Bool = false, _ body: (StepStart) async throws -> StepEnd)
@@ -292,33 +289,21 @@ extension Attempt {
         let isDraining = self.actors.mesh.isDraining
         var start = start
         self.mark(&start)
-        let stops = self.state.withLock { state in
-            state.waits.queue.admitted.remove(start.key)
-            if state.busy + state.waits.awaited.count > 0 { start.isBeside = true }
-            if state.replay.order != nil { start.isOrdered = true }
-            if !state.lentKeys.isEmpty, !state.lentKeys.isDisjoint(with: StepKey.outerKeys(of: start.key)) {
-                start.isInner = true
-            }
-            state.busyKeys.append(start.key)
-            guard !hasBegun else { return false }
-            let yields =
-                (isDraining && state.ordinal > 0 || state.drain.shouldYield || state.drain.isYielding)
-                && StepActivity.current == nil
-                && !StepKey.outerKeys(of: start.key).contains(where: state.busyKeys.contains)
-            if yields { state.drain.isYielding = true }
-            if state.replay.stall != nil { state.replay.stoppedKeys.append(start.key) }
-            return yields || state.replay.stall != nil
+        if self.calls.withLock({ [key = start.key] in $0.isInsideLentFrame(key) }) { start.isInner = true }
+        let isInStep = StepActivity.current != nil
+        let mayBegin = self.state.withLock {
+            $0.begin(&start, hasBegun: hasBegun, isInStep: isInStep, isNodeDraining: isDraining)
         }
         do {
             defer {
                 let wakes = self.state.withLock { state in
-                    if let index = state.busyKeys.firstIndex(of: start.key) { state.busyKeys.remove(at: index) }
-                    state.changed = .now
+                    state.busy.end(start.key)
+                    state.noteActivity()
                     return state.awaitsStepEnd
                 }
                 if wakes || self.actors.mesh.isDraining { self.inbox.signal.fire() }
             }
-            if !stops { return try await body(start) }
+            if mayBegin { return try await body(start) }
         }
         try await self.suspend()
     }
@@ -326,10 +311,30 @@ extension Attempt {
     func stopIfDryRun(at start: StepStart) async throws {
         guard self.isDryRun else { return }
         self.change { state in
-            state.changed = .now
-            state.replay.stoppedKeys.append(start.key)
+            state.noteActivity()
+            state.replay.stop(start.key)
         }
         try await self.suspend()
+    }
+
+    /// The step waits for a model's provider until `endThrottle`.
+    func throttle(_ place: WaitingStep.Place) {
+        self.change { state in
+            state.noteActivity()
+            state.waits.throttle(place)
+        }
+    }
+
+    func endThrottle(of key: String) {
+        self.change { state in
+            state.waits.endThrottle(of: key)
+            state.noteActivity()
+        }
+    }
+
+    /// How many steps wait at the same gate ahead of this one.
+    func throttledCount(before place: WaitingStep.Place) -> Int {
+        self.state.withLock { $0.waits.throttled.prefix { $0.key != place.key }.count { $0.gate == place.gate } }
     }
 
     /// Until the function is canceled, which happens at the latest when the attempt ends.
@@ -353,12 +358,7 @@ extension Attempt {
         try await self.commit(.append(attempt: self.number, ordinal: self.nextOrdinal(), entries))
     }
 
-    private func nextOrdinal() -> Int {
-        self.state.withLock { state in
-            defer { state.ordinal += 1 }
-            return state.ordinal
-        }
-    }
+    private func nextOrdinal() -> Int { self.state.withLock { $0.busy.nextOrdinal() } }
 
     /// Also in a canceled task, which still records its partial text. Throws unless the command was accepted.
     func commit(
@@ -367,21 +367,21 @@ extension Attempt {
     )
         async throws
     {
-        guard !self.isDryRun, !self.state.withLock({ $0.isOver }) else { throw CancellationError() }
-        let leaseEnd = Self.end(ofLease: lease ?? self.service.settings.lease, from: .now)
+        guard !self.isDryRun, !self.isClosed else { throw CancellationError() }
+        let renewed = AttemptLease(lease ?? self.service.settings.lease, from: .now)
         let sending = Task.immediate { try await self.send(command) }
         onSent()
         let verdict = try? await sending.value
         // The end of a step is recorded even if the answer is `declined`.
         if let step, let verdict, verdict != .stale { self.service.telemetry?.report(step, of: self) }
         switch verdict {
-        case .accepted: self.state.withLock { $0.leaseEnd = max($0.leaseEnd, leaseEnd) }
+        case .accepted: self.state.withLock { $0.lease.extend(to: renewed) }
         case .declined:
             // The run is stopping. The supervisor cancels the function once it has read why.
             self.inbox.invalidate()
             try await self.suspend()
         case .stale, nil:
-            self.change { $0.isOver = true }
+            self.abandon()
             throw CancellationError()
         }
     }
@@ -420,10 +420,7 @@ extension Attempt {
                 StepActivity.current?.warn("a secret in the result is recorded as [redacted], which a replay will get")
             }
             end.result = result == .null ? nil : RawJSON(shown)
-            end.findings = self.state.withLock { state in
-                state.findings[step.key] = state.findings[step.key] ?? returned.files.findings
-                return state.findings[step.key]
-            }
+            end.findings = self.findings.withLock { $0.end(step.key, returning: returned.files.findings) }
         } catch {
             self.abandon(ifMeshFailed: error)
             let shown = self.teamsRedactor(forStepOfKind: kind).redact(AgentError(wrapping: error))
@@ -431,7 +428,7 @@ extension Attempt {
         }
         end.usage = step.usage
         if step.hasReadKey, start.facts != nil, start.mayTakeEffect { end.hasEffect = true }
-        if kind == .tool { end.network = self.state.withLock { $0.networkUse.removeValue(forKey: step.key) } }
+        if kind == .tool { end.network = self.effects.withLock { $0.takeNetworkUse(at: step.key) } }
         end.progressEnd = live.progressEnd
         // A worker's step keeps its writes even if it fails.
         end.files = step.files.withLock { $0 }
@@ -451,19 +448,13 @@ extension Attempt {
     /// not take it for a reaction to that.
     func belated(_ start: StepStart) -> StepStart {
         var start = start
-        if self.state.withLock({ $0.besideFailure.contains(start.key) }) { start.isBeside = true }
+        if self.state.withLock({ $0.busy.besideFailure.contains(start.key) }) { start.isBeside = true }
         return start
     }
 
     private func noted(_ end: StepEnd) -> StepEnd {
-        if let error = end.error, error != .canceled {
-            self.state.withLock { $0.besideFailure = $0.busyKeys.filter { !(end.key + "/").hasPrefix($0 + "/") } }
-        }
-        guard end.text != nil else { return end }
-        self.state.withLock { state in
-            state.lastText = end
-            if end.error == .canceled { state.partialText = end }
-        }
+        if let error = end.error, error != .canceled { self.state.withLock { $0.busy.noteFailure(of: end.key) } }
+        if end.text != nil { self.state.withLock { $0.results.noteText(of: end) } }
         return end
     }
 }

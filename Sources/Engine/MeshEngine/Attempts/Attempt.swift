@@ -11,62 +11,6 @@ internal import Synchronization
 /// The function runs in a task of its own, and takes its steps in `Attempt+Steps.swift`. This file supervises it: it
 /// follows the run actor, and decides when the attempt finishes the run, parks it or leaves it to another node.
 package final class Attempt: Sendable {
-    /// Wakes the supervisor and the waiting branches.
-    final class Inbox: Sendable {
-        let signal: Signal
-        /// The parent's attempt and its step, if that may continue as soon as this run has completed.
-        let caller = Mutex<(inbox: Inbox, step: String)?>(nil)
-        private let isOutdated = Atomic(false)
-        private let ends = Mutex<[String: StepEnd]>([:])
-        /// By the keys of their steps. With one signal for all, the end of each child would wake every other branch.
-        private let waiters = Mutex<[String: [AsyncStream<Void>.Continuation]]>([:])
-
-        init(period: Duration) { self.signal = Signal(period: period) }
-
-        /// The run actor knows something that the attempt has not read.
-        func invalidate() {
-            self.isOutdated.store(true, ordering: .releasing)
-            self.signal.fire()
-        }
-
-        /// A notice of the run actor, which may bring the end of a wait.
-        func receive(_ lines: [[UInt8]]) {
-            guard let end = lines.first.flatMap({ try? JSON.decode(StepEnd.self, from: $0) }) else {
-                return self.invalidate()
-            }
-            self.add(end)
-        }
-
-        func add(_ end: StepEnd) {
-            self.ends.withLock { $0[end.key] = end }
-            self.wake(end.key)
-            self.signal.fire()
-        }
-
-        func wake(_ key: String) {
-            for waiter in self.waiters.withLock({ $0.removeValue(forKey: key) }) ?? [] { waiter.finish() }
-        }
-
-        /// Calls `read` now and after each `wake` of the key, until it has a value.
-        func value<Value>(for key: String, _ read: () -> Value?) async throws -> Value {
-            defer { self.wake(key) }
-            while true {
-                let (woken, waiter) = AsyncStream.makeStream(of: Void.self)
-                self.waiters.withLock { $0[key, default: []].append(waiter) }
-                if let value = read() { return value }
-                for await _ in woken {}
-                try Task.checkCancellation()
-            }
-        }
-
-        func end(of key: String) -> StepEnd? { self.ends.withLock { $0[key] } }
-
-        /// The attempt's history has it now.
-        func removeEnd(of key: String) { self.ends.withLock { $0[key] = nil } }
-
-        func takeIsOutdated() -> Bool { self.isOutdated.exchange(false, ordering: .acquiringAndReleasing) }
-    }
-
     private indirect enum Decision {
         case wait
         /// With a reason if the run actor must be told.
@@ -87,8 +31,6 @@ package final class Attempt: Sendable {
     private static let progressBytesMax = 4 << 10
     private static let cutProgressLength = 1_000
 
-    /// The part of a lease that an attempt relies on.
-    private static let leaseShare = 0.75
     /// How often the supervisor checks whether the worker's term has ended.
     private static let termCheckPause = Duration.milliseconds(20)
     /// The factor in `parkDelay` grows by one for so many replayed steps, up to the maximum.
@@ -103,13 +45,28 @@ package final class Attempt: Sendable {
     let inbox: Inbox
     package let actors: ActorClient
     package let service: AgentService
-    let state: Mutex<AttemptState>
     let observer = StepObserver()
     /// Limits the values in its history.
     let room: ValueRoom
     let interceptor: (any StepInterceptor)?
     /// It has claimed nothing, and only replays the journal.
     let isDryRun: Bool
+
+    /// The supervisor's state. Only the code in `Attempts` and `Replay` takes this lock.
+    let state: Mutex<AttemptState>
+
+    // The other parts. Each of these locks may be taken inside that of `state`, and neither `state` nor another of them
+    // is taken inside one.
+    let children = Mutex(ChildRuns())
+    let calls = Mutex(CallLinks())
+    let effects = Mutex(AttemptEffects())
+    let findings = Mutex(StepFindings())
+    let factSources: Mutex<FactSources>
+    let ownFiles = Mutex(AttemptFiles())
+    let sessionNotes = Mutex(SessionRun.Notes())
+    /// The rows of the table that are for its children, once the first of those is resumed.
+    let childSettlements = Mutex<[EarlierStep]?>(nil)
+    private let channel = Mutex<WorkerChannel?>(nil)
 
     /// Without a slot it is a dry run.
     init(history: RunHistory, slot: Slot?, engine: Engine, room: ValueRoom? = nil) {
@@ -125,16 +82,9 @@ package final class Attempt: Sendable {
         self.inbox = slot?.inbox ?? Inbox(period: .milliseconds(100))
         self.actors = engine.actors.persistent
         self.service = engine.service(for: .admin)
-        self.state = Mutex(
-            AttemptState(
-                history: history, leaseEnd: Self.end(ofLease: engine.settings.lease, from: slot?.since ?? .now),
-                waits: AttemptState.Waits(queue: StepQueue(waits: history.record.open?.waits.byKey ?? [:])),
-                failures: SeenFailures(in: history)))
-    }
-
-    /// The run actor counts from a later moment, and the rest allows for its clock and for the way to a worker.
-    static func end(ofLease lease: Duration, from sent: ContinuousClock.Instant) -> ContinuousClock.Instant {
-        sent + lease * Self.leaseShare
+        let lease = AttemptLease(engine.settings.lease, from: slot?.since ?? .now)
+        self.state = Mutex(AttemptState(history: history, lease: lease))
+        self.factSources = Mutex(FactSources(in: history))
     }
 
     var values: RecordedValues { RecordedValues(attempt: self) }
@@ -143,7 +93,28 @@ package final class Attempt: Sendable {
     package var record: RunRecord { self.state.withLock { $0.history.record } }
     package var isStopping: Bool { self.state.withLock { $0.history.record.open?.stop != nil } }
 
-    var hasTerm: Bool { self.state.withLock { $0.termEnd.map { $0 > .now } ?? false } }
+    var hasTerm: Bool { self.state.withLock { $0.lease.hasTerm } }
+    /// Nothing more may be recorded.
+    var isClosed: Bool { self.state.withLock { $0.results.isOver } }
+    /// The text of the latest step that was canceled with text.
+    var partialText: String? { self.state.withLock { $0.results.partialText?.text } }
+    var workspace: Workspace.Shared? { self.ownFiles.withLock { $0.workspace } }
+    var worker: WorkerChannel? { self.channel.withLock { $0 } }
+
+    /// Reads the history without a copy of it. `read` must not use the attempt's state.
+    func withHistory<Value: Sendable>(_ read: (RunHistory) -> Value) -> Value {
+        self.state.withLock { read($0.history) }
+    }
+
+    func recordedStep(at key: String) -> RunHistory.Step? { self.state.withLock { $0.history.steps[key] } }
+
+    /// A worker executes the function.
+    func attach(_ worker: WorkerChannel) {
+        self.state.withLock { state in
+            self.channel.withLock { $0 = worker }
+            self.calls.withLock { $0.noteAccounts(in: state.history) }
+        }
+    }
 
     /// Returns nil if the run has ended, is parked or has another attempt.
     func run(_ body: @escaping @Sendable (RunContext) async throws -> JSONValue) async throws -> RunActor.Release? {
@@ -152,12 +123,12 @@ package final class Attempt: Sendable {
             let outcome = await ActorClient.$waitsForRoom.withValue(!self.service.settings.isEphemeral) {
                 await self.outcome(of: body)
             }
-            self.change { $0.outcome = outcome }
+            self.change { $0.results.finish(with: outcome) }
         }
         self.service.telemetry?.metrics.countExecuting(1)
         defer {
             self.service.telemetry?.metrics.countExecuting(-1)
-            self.state.withLock { $0.isOver = true }
+            self.state.withLock { $0.results.close() }
             function.cancel()
         }
         var lastRead = ContinuousClock.now
@@ -173,7 +144,7 @@ package final class Attempt: Sendable {
             let decision = self.state.withLock { state in
                 let decision = self.decide(state)
                 // Another attempt may take a parked run at once, so no step or term may rely on the lease any more.
-                if case .park = decision { state.leaseEnd = min(state.leaseEnd, .now) }
+                if case .park = decision { state.lease.giveUp() }
                 return decision
             }
             let pause: Duration = if case .wait = decision { Self.progressPause } else { .zero }
@@ -192,7 +163,7 @@ package final class Attempt: Sendable {
                 if reason != nil { await self.commits.flush() }
                 return reason
             case .reportDrain(let token):
-                self.state.withLock { $0.drain.isReported = true }
+                self.state.withLock { $0.drain.noteReport() }
                 _ = try? await self.service.actors.call(
                     SystemPath.run(self.id), RunActor.Command.release(token: token, .draining), as: Ignored.self)
             // The history lacks the steps that this attempt has taken since it was read.
@@ -202,13 +173,13 @@ package final class Attempt: Sendable {
                     self.logStall(in: command)
                     return nil
                 }
-                self.change { $0.changed = .now }
+                self.change { $0.noteActivity() }
                 self.inbox.invalidate()
             case .finish(var end):
                 end.findings = try await self.findingsForParent(at: end)
                 await self.addEffects(to: &end)
                 let entries = try await SessionRun(self).entry(for: &end).map { [$0] } ?? []
-                let next = end.status == .completed ? self.state.withLock { $0.next } : nil
+                let next = end.status == .completed ? self.state.withLock { $0.results.next } : nil
                 let caller = end.status == .completed && next == nil ? self.inbox.caller.withLock { $0 } : nil
                 if caller != nil { end.isHandedOver = true }
                 let command = RunActor.Command.finish(attempt: self.number, end: end, next: next)
@@ -223,13 +194,15 @@ package final class Attempt: Sendable {
     /// Makes the value the run's `progress`, unless a replay repeats it and the run may have a later one.
     package func note(progress: JSONValue) {
         self.state.withLock {
-            if $0.replay.check?.isBehind != true || $0.history.record.reported == nil { $0.progress = progress }
+            if $0.replay.check?.isBehind != true || $0.history.record.reported == nil {
+                $0.results.note(progress: progress)
+            }
         }
     }
 
     /// False if there was none. A value that is lost does not interrupt the run.
     private func storeProgress() async -> Bool {
-        guard let latest = self.state.withLock({ $0.progress.take() }) else { return false }
+        guard let latest = self.state.withLock({ $0.results.takeProgress() }) else { return false }
         var value = Secrets.redactor.redact(latest)
         if value.json.utf8.count > Self.progressBytesMax {
             value = .string(value.text.clipped(to: Self.cutProgressLength) + "…")
@@ -257,10 +230,13 @@ package final class Attempt: Sendable {
     }
 
     /// The function is working outside its steps, so the run must not park yet.
-    func noteActivity() { self.state.withLock { $0.changed = .now } }
+    func noteActivity() { self.state.withLock { $0.noteActivity() } }
+
+    /// The attempt takes a step that may count in the account for its parent.
+    func notePossibleEffect() { self.effects.withLock { $0.notePossibleEffect() } }
 
     /// Ends the attempt without recording anything more. The run actor dispatches the run again.
-    package func abandon() { self.change { $0.isOver = true } }
+    package func abandon() { self.change { $0.results.close() } }
 
     /// A failure of the mesh is no result of a step or of the run, so it ends the attempt. An ephemeral run has no other.
     package func abandon(ifMeshFailed error: any Error) {
@@ -316,8 +292,7 @@ package final class Attempt: Sendable {
             self.change { state in
                 // An idempotency key may have created another run with this id.
                 guard let page, page.record.created == state.history.record.created else {
-                    state.isOver = true
-                    return
+                    return state.results.close()
                 }
                 // Another read may have been faster.
                 guard page.record.journal.count >= state.history.count else { return }
@@ -329,7 +304,7 @@ package final class Attempt: Sendable {
                     self.inbox.wake(end.key)
                     // The function need not return to a wait of an earlier attempt.
                     if state.history.steps[end.key]?.start.isWait == true {
-                        state.waits.queue.leave(end.key).map(self.inbox.wake)
+                        state.waits.leaveQueue(end.key).map(self.inbox.wake)
                     }
                 }
             }
@@ -348,10 +323,11 @@ package final class Attempt: Sendable {
         guard let open = state.history.record.open, let claim = open.claim,
             state.history.record.attempts == self.number
         else { return .leave(nil) }
-        guard !state.isOver else { return .leave(state.drain.shouldYield ? .yielded : .interrupted) }
-        if let outcome = state.outcome {
+        guard !state.results.isOver else { return .leave(state.drain.shouldYield ? .yielded : .interrupted) }
+        if let outcome = state.results.outcome {
             // Canceled children report their usage first.
-            return open.stop != nil && !open.waits.byKey.isEmpty ? .wait : self.finish(outcome, state, stop: open.stop)
+            return open.stop != nil && !open.waits.byKey.isEmpty
+                ? .wait : self.finish(outcome, state.results, stop: open.stop)
         }
         if self.actors.mesh.isDraining, !state.drain.isReported { return .reportDrain(token: claim.token) }
         if !state.waits.throttled.isEmpty, state.replay.stall == nil {
@@ -366,9 +342,8 @@ package final class Attempt: Sendable {
             state.isIdle || state.isStuck, open.stop == nil
         else { return .wait }
         if state.drain.isYielding { return .leave(.yielded) }
-        let suspended = state.waits.awaited.count + state.waits.queue.waiting.count + state.waits.throttled.count
         let isWaiting =
-            suspended >= state.waits.branches
+            state.waits.areAllSuspended
             && state.waits.awaited.allSatisfy { state.history.steps[$0]?.end ?? self.inbox.end(of: $0) == nil }
         guard stall != nil || isWaiting else { return .wait }
         return .park(.park(attempt: self.number, entries: state.history.count, stall: stall?.reason, step: stall?.step))
@@ -388,17 +363,16 @@ package final class Attempt: Sendable {
         return max(delay, state.waits.streams > 0 ? Self.streamSilenceMax : .zero)
     }
 
-    private func finish(_ outcome: Result<JSONValue, AgentError>, _ state: AttemptState, stop: RunEnd?) -> Decision {
+    private func finish(_ outcome: Result<JSONValue, AgentError>, _ results: AttemptResults, stop: RunEnd?) -> Decision
+    {
         switch outcome {
         case .success(let output):
-            let step = output.string != nil && output.string == state.lastText?.text ? state.lastText?.key : nil
-            var end = RunEnd(
-                status: .completed, output: RawJSON(output), outputStep: step,
-                files: state.files.isEmpty ? nil : state.files)
-            end.workspace = state.lastChange
+            let step = output.string != nil && output.string == results.lastText?.text ? results.lastText?.key : nil
+            var end = RunEnd(status: .completed, output: RawJSON(output), outputStep: step)
+            self.ownFiles.withLock { $0.add(to: &end) }
             return .finish(end)
         case .failure(let error):
-            let partial = stop?.status == .canceled ? state.partialText : nil
+            let partial = stop?.status == .canceled ? results.partialText : nil
             return .finish(RunEnd(status: .failed, outputStep: partial?.key, error: error, failedStep: error.step))
         }
     }

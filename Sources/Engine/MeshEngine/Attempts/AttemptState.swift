@@ -1,183 +1,83 @@
-internal import MeshAPI
 internal import MeshRuns
-internal import MeshStore
-internal import MeshWorkers
 
-/// What an attempt's function and its supervisor share.
+/// The parts of an attempt that its supervisor must see at one moment, and the rules that span several of them.
 struct AttemptState {
-    /// How far the function agrees with the journal.
-    struct Replay {
-        /// Only if a worker executes the function.
-        var check: ReplayCheck?
-        /// Only if that worker follows the journal's order.
-        var order: OutcomeOrder?
-        var copied = CopiedSteps()
-        /// New steps that wait for the replay.
-        var held = 0
-        var stall: RunStall?
-        /// The keys of the steps that the stall has stopped.
-        var stoppedKeys: [String] = []
-        /// What the worker has said about the steps that the node has asked about, by their keys.
-        var descriptions: [String: WorkerFrame.Description] = [:]
-        /// The function is replayed to undo its steps, and has not begun with that.
-        var awaitsUndo = false
-    }
-
-    /// What the function's branches wait for. It decides whether the run may park.
-    struct Waits {
-        var queue: StepQueue
-        /// The keys of the waits at which branches are suspended.
-        var awaited: Set<String> = []
-        /// The steps that wait for a model's provider, in order.
-        var throttled: [WaitingStep.Place] = []
-        /// The keys of the steps that let the run park while a wait inside them is open.
-        var parkingKeys: Set<String> = []
-        /// Branches in progress. The run parks only if each of them is suspended at a wait.
-        var branches = 1
-        /// Children whose chunks the function is reading.
-        var streams = 0
-        /// The names of the signals that the function has asked for, by their steps' keys.
-        var receives: [String: String] = [:]
-
-        /// The keys of the throttled steps that a later attempt may begin again.
-        fileprivate var restartable: [String] { self.throttled.filter(\.mayRestart).map(\.key) }
-
-        /// The keys that steps around the waiting and the queued ones would have.
-        fileprivate var enclosingKeys: Set<String> {
-            Set(self.awaited.union(self.queue.waiting).union(self.restartable).flatMap(StepKey.outerKeys))
-        }
-    }
-
-    /// How far the attempt is in leaving a node or a worker that is stopping.
-    struct Drain {
-        /// The worker is being drained.
-        var shouldYield = false
-        /// The node or the worker is being drained, and a branch has stopped before its next step.
-        var isYielding = false
-        /// The run actor was told that this node is stopping.
-        var isReported = false
-    }
-
-    /// The runs that this attempt starts as its steps.
-    struct Children {
-        /// The ids of those that it has started, by their steps' keys.
-        var ids: [String: String] = [:]
-        /// For the ends of those that execute on other nodes, by their steps' keys.
-        var completions: [String: RunService.Subscription] = [:]
-        /// Ends once the latest child's step was sent. Nil until a child has waited for a slot on another node.
-        var lastSent: AsyncStream<Void>?
-        /// The keys of those whose answers ended at a token limit.
-        var truncated: Set<String> = []
-        /// How many wait for their turn to start.
-        var queued = 0
-        /// They are left out of the run's events.
-        var areHidden = false
-    }
-
-    /// As last read. It need not contain the steps that this attempt has executed.
+    /// The journal as last read. It need not contain the steps that this attempt has executed.
     var history: RunHistory
-    /// Until then no other attempt can have taken the run.
-    var leaseEnd: ContinuousClock.Instant
-    var replay = Replay()
-    var waits: Waits
-    var drain = Drain()
-    var children = Children()
-
-    // MARK: Steps
-
-    /// How many steps this attempt has begun.
-    var ordinal = 0
-    /// The keys of the steps that are executing or being recorded.
-    var busyKeys: [String] = []
-    /// The keys of the steps that were in progress at the latest failure of another.
-    var besideFailure: [String] = []
-    /// When `busy` or `waits.awaited` last changed.
-    var changed = ContinuousClock.now
-    /// The findings of the steps that this attempt has executed, by their keys.
-    var findings: [String: Findings] = [:]
-    var calls = CallLinks()
-    /// The function has gone past this end, which may not have committed yet.
-    var heldEnd: JoinedCommits.HeldEnd?
-    /// It has taken a step that may count in the account for its parent.
-    var mayHaveEffects = false
-    /// By the keys of their steps, until these end.
-    var networkUse: [String: NetworkUse] = [:]
-    var hasToldEarlierWrites = false
-    /// The latest step that had text, and the latest one that was canceled with text.
-    var lastText: StepEnd?
-    var partialText: StepEnd?
-
-    // MARK: Retries
-
-    var failures: SeenFailures
-    /// What the worker has said about the steps that have no facts yet, by their keys.
-    var hints: [String: Hint] = [:]
-    /// A step of this attempt may have taken effect.
-    var hasEffect = false
-    /// Only if the run has a table, from its first step on.
+    var lease: AttemptLease
+    var replay = ReplayProgress()
+    var waits: BranchWaits
+    var busy = BusySteps()
+    var drain = AttemptDrain()
+    var results = AttemptResults()
+    /// The state of a run with a table, from its first step on. It changes together with `history` and `replay`.
     @Boxed var retry: RetryState? = nil
-    /// The rows of the table that are for its children, once the first of those is resumed.
-    var childSettlements: [EarlierStep]?
+    /// The time of the function's latest activity.
+    private(set) var changed = ContinuousClock.now
 
-    // MARK: The worker
+    init(history: RunHistory, lease: AttemptLease) {
+        self.history = history
+        self.lease = lease
+        self.waits = BranchWaits(in: history)
+    }
 
-    var worker: WorkerChannel?
-    /// Until then the worker may begin steps without asking.
-    var termEnd: ContinuousClock.Instant?
-    /// The keys of the worker's frames inside which the node takes steps of its own.
-    var lentKeys: Set<String> = []
-    /// The worker has ended the function, so the steps in progress will never end.
-    var hasReturned = false
-
-    // MARK: The conversation and the files
-
-    var turn = SessionRun.Notes()
-    /// The conversation of the run's case after the agent's input rules.
-    var filteredHistory: [ChatMessage]?
-    var files: [FileChange] = []
-    var workspace: Workspace.Shared?
-    /// What a worker's function has written below `/state`, if its session's files are a workspace.
-    var lastWrites: [String: FileWrite] = [:]
-    /// What those writes have made of a `LentWorkspace`.
-    var lastChange: WorkspaceChange?
-
-    // MARK: Results
-
-    /// The latest progress, unless the run actor has it.
-    var progress: JSONValue?
-    var warnings: [RunWarning]?
-    var outcome: Result<JSONValue, AgentError>?
-    /// The run that continues this one.
-    var next: RunRequest?
-    /// Nothing more may be recorded.
-    var isOver = false
-
-    var busy: Int { self.busyKeys.count }
+    /// How many steps execute or wait.
+    var openCount: Int { self.busy.keys.count + self.waits.awaited.count }
 
     /// The end of a step may change what the supervisor does, or release a step that waits for the replay.
     var awaitsStepEnd: Bool {
-        self.drain.isYielding || self.drain.shouldYield || self.replay.stall != nil || self.replay.held > 0
-            || self.progress != nil || !self.waits.awaited.isEmpty || !self.waits.throttled.isEmpty
+        self.drain.hasBegun || self.replay.stall != nil || self.replay.held > 0 || self.results.progress != nil
+            || !self.waits.awaited.isEmpty || !self.waits.throttled.isEmpty
     }
 
     /// Nothing executes, so the attempt may end.
-    var isIdle: Bool {
-        let busy = Set(self.busyKeys).subtracting(self.waits.restartable)
-        return self.replay.held == 0 && self.waits.queue.admitted.isEmpty
-            && self.waits.parkingKeys.isSuperset(of: busy)
-            && (busy.isEmpty || self.waits.enclosingKeys.isSuperset(of: busy))
-    }
+    var isIdle: Bool { self.replay.held == 0 && self.waits.areParkable(during: self.busy.keys) }
 
     /// No step in progress can end any more: a step does not while one inside it is stopped.
     var isStuck: Bool {
-        guard self.replay.stall != nil, self.replay.held == 0 else { return self.hasReturned }
-        let outer = self.waits.enclosingKeys.union(self.replay.stoppedKeys.flatMap(StepKey.outerKeys))
-        return self.hasReturned || outer.union(self.waits.restartable).isSuperset(of: self.busyKeys)
+        guard !self.results.hasReturned else { return true }
+        return self.replay.stall != nil && self.replay.held == 0
+            && self.waits.block(self.busy.keys, withStopped: self.replay.stoppedKeys)
     }
+
+    /// The node would neither hold nor refuse a step, so the worker may begin steps without asking.
+    var admitsAnyStep: Bool {
+        !self.results.isOver && !self.drain.hasBegun && self.replay.stall == nil && self.results.outcome == nil
+            && self.history.record.open?.stop == nil && self.replay.check?.isOver == true
+            && (!self.hasTable || self.retry?.isExhausted == true) && self.waits.queue.waiting.isEmpty
+    }
+
+    var hasTable: Bool { self.history.record.lineage?.hasTable == true }
+
+    /// The run does not park until the function has been silent for a while.
+    mutating func noteActivity() { self.changed = .now }
 
     /// A step no longer waits for the replay. That counts as activity, so the run does not park at once.
     mutating func releaseHold() {
-        self.replay.held -= 1
-        self.changed = .now
+        self.replay.release()
+        self.noteActivity()
+    }
+
+    /// Makes the step busy. Returns false if a drain or a stall stops it, which they do not once a worker has begun it.
+    mutating func begin(_ start: inout StepStart, hasBegun: Bool, isInStep: Bool, isNodeDraining: Bool) -> Bool {
+        self.waits.noteBegin(of: start.key)
+        if self.openCount > 0 { start.isBeside = true }
+        if self.replay.order != nil { start.isOrdered = true }
+        self.busy.begin(start.key)
+        guard !hasBegun else { return true }
+        let yields =
+            (isNodeDraining && self.busy.ordinal > 0 || self.drain.hasBegun) && !isInStep
+            && !StepKey.outerKeys(of: start.key).contains(where: self.busy.keys.contains)
+        if yields { self.drain.yield() }
+        if self.replay.stall != nil { self.replay.stop(start.key) }
+        return !yields && self.replay.stall == nil
+    }
+
+    /// Does nothing unless the run has a table.
+    mutating func changeRetry(_ change: (inout RetryState) -> Void) {
+        guard self.hasTable else { return }
+        var retry = self.retry.take() ?? RetryState(self.history)
+        change(&retry)
+        self.retry = retry
     }
 }

@@ -24,13 +24,14 @@ struct JoinedCommits {
 
     let attempt: Attempt
 
-    private var held: HeldEnd? { self.attempt.state.withLock { $0.heldEnd } }
+    private var held: HeldEnd? { self.attempt.state.withLock { $0.busy.heldEnd } }
 
     /// A budget can stop the run at any commit, and an evaluation reads the journal between the steps.
     private var applies: Bool {
         let qualifies = self.attempt.state.withLock { state in
-            (state.turn.style == .rounds || state.turn.style == .calls) && state.busy == 1 && state.heldEnd == nil
-                && !state.isOver && state.history.record.open?.costs.budget == nil
+            self.attempt.sessionNotes.withLock { $0.style == .rounds || $0.style == .calls }
+                && state.busy.keys.count == 1 && state.busy.heldEnd == nil && !state.results.isOver
+                && state.history.record.open?.costs.budget == nil
                 && state.history.record.parent?.budgets == nil
         }
         return qualifies && self.attempt.interceptor == nil && self.attempt.actors.mesh.isDurable
@@ -40,7 +41,7 @@ struct JoinedCommits {
     /// asking a model has no effect.
     func overlapsStart(of step: StepStart) -> Bool {
         step.kind == .model && step.once != true && self.attempt.number == 1
-            && self.attempt.state.withLock { $0.ordinal == 0 } && self.applies
+            && self.attempt.state.withLock { $0.busy.ordinal == 0 } && self.applies
     }
 
     /// Commits the command that ends the step, or leaves it to the next command.
@@ -80,7 +81,7 @@ struct JoinedCommits {
     }
 
     private func hold(_ end: HeldEnd) {
-        self.attempt.state.withLock { $0.heldEnd = end }
+        self.attempt.state.withLock { $0.busy.hold(end) }
         // A caller that has the run's output finds its last step in the metrics.
         self.attempt.service.telemetry?.count(end.step, of: self.attempt.agent)
         Alarm.set(within: Self.holdMax) {
@@ -99,7 +100,7 @@ struct JoinedCommits {
             holding: attempt.service.engine.commands.force()
         ).answer
         guard let held else { return verdict }
-        let isFirst = attempt.state.withLock { $0.heldEnd === held && $0.heldEnd.take() != nil }
+        let isFirst = attempt.state.withLock { $0.busy.release(held) }
         if isFirst, verdict != .stale { attempt.service.telemetry?.export(held.step, of: attempt) }
         return verdict
     }

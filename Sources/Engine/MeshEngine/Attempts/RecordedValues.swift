@@ -12,13 +12,13 @@ struct RecordedValues {
         guard end.isAbridged else { return end }
         let (step, record) = self.attempt.state.withLock { state in
             // The run must not park, nor its replay count as silent, while the function waits for this.
-            state.replay.held += 1
+            state.replay.hold()
             return (step ?? state.history.steps[end.key], state.history.record)
         }
         defer {
             self.attempt.change { state in
                 state.releaseHold()
-                state.replay.check?.noteProgress()
+                state.replay.noteProgress()
             }
         }
         let reading = Task { () -> StepEnd? in

@@ -26,7 +26,7 @@ extension RunContext {
 
     /// Whether the child of this step, which has ended, gave an answer that was cut off at its token limit.
     package func wasTruncated(step key: String) -> Bool {
-        (self.host.node as? Attempt)?.state.withLock { $0.children.truncated.contains(key) } == true
+        (self.host.node as? Attempt)?.children.withLock { $0.truncated.contains(key) } == true
     }
 
     /// The error with which an earlier attempt has refused the arguments of the tool call with this key.

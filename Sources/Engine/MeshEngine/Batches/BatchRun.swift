@@ -1,7 +1,6 @@
 internal import MeshAPI
 internal import MeshRuns
 internal import MeshStore
-internal import Synchronization
 
 /// The run of a batch. It has its agent's name, and calls that agent as a child for each row.
 package enum BatchRun {
@@ -58,7 +57,7 @@ package enum BatchRun {
             }
             for index in 0..<rows.count {
                 let key = Self.key(ofRow: index)
-                let known = attempt.state.withLock { $0.history.steps[key] }
+                let known = attempt.recordedStep(at: key)
                 if let end = known?.end {
                     if end.error == nil { completed += 1 }
                     continue

@@ -107,29 +107,26 @@ extension Attempt {
     /// A worker's own code gets the error unchanged, since a replay must see the same one. The node then adds the account
     /// to the result of the tool.
     func explaining(_ end: StepEnd, of start: StepStart) -> StepEnd {
-        self.state.withLock { state in
-            if end.error != nil || end.account?.isEmpty == false { state.mayHaveEffects = true }
-            let hasRun = state.children.ids[start.key] != nil || state.history.steps[start.key]?.start.isWait == true
-            guard hasRun, let error = end.error, error != .canceled else { return end }
-            let note = RunHistory.Step.account(in: end, at: start.key).note(about: start.name ?? "the agent")
-            let link = state.calls.link(of: start)
-            var end = end
-            if let link, link.isPart == true {
-                if let note { state.calls.accounts[link.id, default: [:]][start.key] = note }
-            } else if link != nil || state.lentKeys.contains(start.key) {
-                end.error = error.ofChild(with: note)
-            }
-            return end
+        if end.error != nil || end.account?.isEmpty == false { self.notePossibleEffect() }
+        guard let error = end.error, error != .canceled,
+            self.children.withLock({ $0.ids[start.key] != nil })
+                || self.recordedStep(at: start.key)?.start.isWait == true
+        else { return end }
+        let note = RunHistory.Step.account(in: end, at: start.key).note(about: start.name ?? "the agent")
+        var end = end
+        if self.calls.withLock({ $0.noteFailure(ofChildAt: start, account: note) }) {
+            end.error = error.ofChild(with: note)
         }
+        return end
     }
 
     /// Nil if the run has no parent, or has completed without an effect.
     func accountForParent(hasCompleted: Bool) async -> EffectAccount? {
         guard self.record.parent != nil else { return nil }
         // Most children have no effects, and save the read of their journal.
-        let mayHaveEffects = self.state.withLock { state in
-            state.mayHaveEffects || state.history.record.lineage?.continuedFrom != nil
-                || state.history.steps.values.contains {
+        let mayHaveEffects = self.withHistory { history in
+            self.effects.withLock { $0.needsAccount } || history.record.lineage?.continuedFrom != nil
+                || history.steps.values.contains {
                     $0.start.once == true || $0.start.kind == .question || $0.end?.account?.isEmpty == false
                 }
         }

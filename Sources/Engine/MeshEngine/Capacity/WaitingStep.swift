@@ -1,6 +1,5 @@
 internal import MeshAPI
 internal import MeshRuns
-internal import Synchronization
 
 /// A step of a durable run, as its model calls see it. While one of them waits at its gate, the run can park.
 struct WaitingStep: Sendable {
@@ -20,7 +19,7 @@ struct WaitingStep: Sendable {
     let key: String
     let isOnce: Bool
 
-    private var waits: ProviderWaits? { self.attempt.state.withLock { $0.history.record.open?.providers } }
+    private var waits: ProviderWaits? { self.attempt.withHistory { $0.record.open?.providers } }
     private var wasServed: Bool { StepActivity.current?.notes.wasServed == true }
 
     func resumed(at gate: @autoclosure () -> String) -> ProviderWaits.Call? {
@@ -30,16 +29,9 @@ struct WaitingStep: Sendable {
     /// Returns when the gate has admitted the run. `leave` must follow, also after an error.
     func enter(_ call: ProviderWaits.Call, isRecorded: Bool) async throws {
         let place = Place(key: self.key, gate: call.gate, mayRestart: !self.isOnce && !self.wasServed)
-        self.attempt.change { state in
-            state.changed = .now
-            state.waits.throttled.append(place)
-        }
+        self.attempt.throttle(place)
         if !isRecorded {
-            try await self.until {
-                self.attempt.state.withLock {
-                    $0.waits.throttled.prefix { $0.key != self.key }.count { $0.gate == call.gate }
-                } < Self.callsMax
-            }
+            try await self.until { self.attempt.throttledCount(before: place) < Self.callsMax }
             try await self.attempt.commit(.awaitProvider(attempt: self.attempt.number, key: self.key, call))
             await self.attempt.refresh()
         }
@@ -48,12 +40,7 @@ struct WaitingStep: Sendable {
 
     /// The request does not wait for this commit.
     func leave() -> Task<Void, Never> {
-        self.attempt.change { state in
-            if let index = state.waits.throttled.firstIndex(where: { $0.key == self.key }) {
-                state.waits.throttled.remove(at: index)
-            }
-            state.changed = .now
-        }
+        self.attempt.endThrottle(of: self.key)
         return Task { try? await self.attempt.commit(.awaitProvider(attempt: self.attempt.number, key: self.key, nil)) }
     }
 

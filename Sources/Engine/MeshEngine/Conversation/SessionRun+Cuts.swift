@@ -1,6 +1,5 @@
 internal import MeshAPI
 internal import MeshRuns
-internal import Synchronization
 
 // How a turn records its cuts, and finds them again.
 extension SessionRun {
@@ -25,9 +24,7 @@ extension SessionRun {
             transcript.cut = shared.cut
         }
         var count = 0
-        while let step = self.attempt.state.withLock({ $0.history.steps[Self.key(ofCut: count, below: key)] }),
-            let end = step.end
-        {
+        while let step = self.attempt.recordedStep(at: Self.key(ofCut: count, below: key)), let end = step.end {
             count += 1
             // In a retry, concurrent chats may have swapped their keys.
             guard step.start.digest == Self.digest(of: transcript),

@@ -1,7 +1,6 @@
 internal import MeshAPI
 internal import MeshRuns
 internal import MeshStore
-internal import Synchronization
 
 // What an attempt hands to the session, and to the runs that have steered it, when it finishes the run.
 extension SessionRun {
@@ -20,7 +19,7 @@ extension SessionRun {
             try await self.attempt.refreshOrAbandon()
         }
         let history = try await self.attempt.values.historyWithCalls()
-        let streamed = self.attempt.state.withLock { $0.partialText?.text }
+        let streamed = self.attempt.partialText
         let final = history.record.open.flatMap { $0.stop ?? $0.undoing ?? $0.closing } ?? end
         let isAnswered = end.status == .completed
         let partialText = !isAnswered && final.status == .canceled ? streamed : nil

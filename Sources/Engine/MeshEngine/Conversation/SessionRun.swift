@@ -38,6 +38,8 @@ package struct SessionRun: Sendable {
         /// The latest cut as far as it concerns earlier exchanges, and the ids of this run's calls that it covers.
         var cut: (cut: Cut, calls: [String])?
         var repairs: [Repair] = []
+        /// The conversation of the run's case after the agent's input rules.
+        var filteredHistory: [ChatMessage]?
     }
 
     /// Which exchanges of its session a model sees.
@@ -69,9 +71,9 @@ package struct SessionRun: Sendable {
 
     var cacheKey: String? { self.path.map { String(digest("cache", $0.description).prefix(32)) } }
 
-    var notes: Notes { self.attempt.state.withLock { $0.turn } }
+    var notes: Notes { self.attempt.sessionNotes.withLock { $0 } }
 
-    func note(_ change: (inout Notes) -> Void) { self.attempt.state.withLock { change(&$0.turn) } }
+    func note(_ change: (inout Notes) -> Void) { self.attempt.sessionNotes.withLock { change(&$0) } }
 
     /// Notes a tool call before it begins, and again with its result. The step with this key serves the call.
     package func note(_ call: ToolCall, result: ChatMessage? = nil, at key: String) {

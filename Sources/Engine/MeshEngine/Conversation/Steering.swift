@@ -1,7 +1,6 @@
 internal import MeshAPI
 internal import MeshRuns
 internal import MeshStore
-internal import Synchronization
 
 /// Takes the steering runs at the head of a session's queue into the running turn.
 ///
@@ -38,7 +37,7 @@ struct Steering {
 
     func replay(_ runs: [String], in transcript: inout Transcript) {
         for run in runs where !transcript.own.contains(where: { $0.run == run }) {
-            let step = self.attempt.state.withLock { $0.history.steps[Self.keyPrefix + run] }
+            let step = self.attempt.recordedStep(at: Self.keyPrefix + run)
             if let message = step.flatMap(Self.message) { transcript.append(message) }
         }
     }

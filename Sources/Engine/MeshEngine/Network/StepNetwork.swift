@@ -24,10 +24,8 @@ package final class StepNetwork: Sendable {
     package init(of step: RunStep, in workspace: Workspace) {
         self.attempt = workspace.attempt
         self.key = step.key
-        self.notice = workspace.attempt.state.withLock { state in
-            defer { state.hasToldEarlierWrites = true }
-            return state.hasToldEarlierWrites ? nil : state.writesNotice(for: step.key)
-        }
+        let isFirst = self.attempt.effects.withLock { $0.claimWritesNotice() }
+        self.notice = isFirst ? self.attempt.writesNotice(for: step.key) : nil
     }
 
     /// Whether there is more to say than the program itself has seen.
@@ -49,7 +47,7 @@ package final class StepNetwork: Sendable {
         defer {
             let state = self.state.withLock { $0 }
             if state.next > 0 || !state.use.reads.isEmpty || !state.use.refusals.isEmpty {
-                self.attempt.state.withLock { $0.networkUse[self.key] = state.use }
+                self.attempt.effects.withLock { $0.note(state.use, at: self.key) }
             }
         }
         do { return try await body() } catch {
@@ -75,7 +73,7 @@ package final class StepNetwork: Sendable {
         let write = NetworkWrite(
             number: number, method: self.shown(method, upTo: Self.lengthMax.method),
             url: self.shown(url, upTo: Self.lengthMax.url), branches: names.isEmpty ? nil : names)
-        self.attempt.state.withLock { $0.mayHaveEffects = true }
+        self.attempt.notePossibleEffect()
         try await self.commit(write)
         try await self.attempt.holdLease()
         return number

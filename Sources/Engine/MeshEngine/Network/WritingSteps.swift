@@ -1,6 +1,5 @@
 internal import MeshAPI
 internal import MeshRuns
-internal import Synchronization
 
 // A step becomes a `once` step with its first write to the network. Unlike one, it is not tried again if it has failed.
 extension RunHistory.Step {
@@ -48,41 +47,44 @@ extension Lineage {
     }
 }
 
-extension AttemptState {
+extension RunHistory {
     /// The copied commands that have written, and of which the model that asks for a step of a worker knows nothing.
     /// Changed code begins a chat anew if it moves the chat, or gives it another prompt.
-    func copiedWriters(unknownAt key: String) -> [RunHistory.Step] {
-        guard self.replay.check != nil else { return [] }
-        return self.history.uncertainWriters.values.filter { writer in
+    fileprivate func copiedWriters(unknownAt key: String) -> [Step] {
+        self.uncertainWriters.values.filter { writer in
             // In every SDK, the keys of a chat's steps share what precedes "model#".
             guard let answer = writer.start.call?.step, let name = answer.ranges(of: "model#").last else { return true }
             let chat = String(answer[..<name.lowerBound])
-            return !key.hasPrefix(chat) || self.history.steps[chat + "model#0"]?.start.copy == nil
+            return !key.hasPrefix(chat) || self.steps[chat + "model#0"]?.start.copy == nil
         }.sorted { $0.index < $1.index }
-    }
-
-    /// What the model that has asked for a step may not know of earlier runs' writes.
-    func writesNotice(for key: String) -> String? {
-        var lineage = self.history.record.lineage
-        lineage?.noteWrites(of: self.copiedWriters(unknownAt: key), after: self.history.record.lineage)
-        return lineage?.writesNotice
     }
 }
 
 extension Attempt {
+    /// What the model that has asked for a step may not know of earlier runs' writes.
+    func writesNotice(for key: String) -> String? {
+        let (recorded, writers) = self.earlierWrites(unknownAt: key)
+        var lineage = recorded
+        lineage?.noteWrites(of: writers, after: recorded)
+        return lineage?.writesNotice
+    }
+
+    private func earlierWrites(unknownAt key: String) -> (lineage: Lineage?, copied: [RunHistory.Step]) {
+        let isWorkers = self.hasReplayCheck
+        return self.withHistory { ($0.record.lineage, isWorkers ? $0.copiedWriters(unknownAt: key) : []) }
+    }
+
     /// Nil unless executing the step could repeat a write of an earlier attempt or run.
     func errorForEarlierWrites(of start: StepStart, known: RunHistory.Step?) -> AgentError? {
         if planted(.repeatedWrite), known?.hasWritten == true { return nil }
         if let known, known.hasWritten { return known.interruption }
         guard start.kind == .tool, start.work == nil else { return nil }
-        let begun = self.state.withLock { state -> [String] in
-            let copied = state.copiedWriters(unknownAt: start.key).map { Lineage.marks(ofWriting: $0.start) }
-            return (state.history.record.lineage?.begun ?? []) + copied.map { $0.command }
-        }
+        let (lineage, copied) = self.earlierWrites(unknownAt: start.key)
+        let begun = (lineage?.begun ?? []) + copied.map { Lineage.marks(ofWriting: $0.start).command }
         guard !begun.isEmpty, case let marks = Lineage.marks(ofWriting: start),
             begun.contains(marks.place) || begun.contains(marks.command)
         else { return nil }
-        let notice = self.state.withLock { $0.writesNotice(for: start.key) }
+        let notice = self.writesNotice(for: start.key)
         return AgentError(
             .outcomeUnknown,
             "\(start.name ?? "the command") was not executed, since it may repeat a command that wrote to the network; "

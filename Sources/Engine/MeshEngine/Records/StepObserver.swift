@@ -51,7 +51,7 @@ final class StepObserver: Sendable {
     /// Gives the step's requests its trace context, and collects what they report.
     func observe(_ start: StepStart, of attempt: Attempt, _ body: () async -> StepEnd) async -> Telemetry.Step {
         let activity = StepActivity(
-            traceparent: attempt.state.withLock { $0.history.record.trace }?.traceparent(of: start.key),
+            traceparent: attempt.withHistory { $0.record.trace }?.traceparent(of: start.key),
             keepsContent: attempt.service.telemetry?.capturesContent == true)
         let began = wallClock()
         let step =
@@ -109,10 +109,12 @@ final class StepObserver: Sendable {
 
     private func add(_ request: StepActivity.Request, to record: inout StepRecord, of attempt: Attempt) {
         let state = self.state.withLock { $0 }
-        let own: [ChatFile] = attempt.state.withLock { state in
+        let own: [ChatFile] = attempt.withHistory { history in
             guard !request.files.isEmpty else { return [] }
-            let found = Array(state.findings.values) + state.history.steps.values.compactMap { $0.end?.findings }
-            let own = [state.history.record.attachments] + found.map(\.attachments)
+            let found =
+                attempt.findings.withLock { Array($0.byKey.values) }
+                + history.steps.values.compactMap { $0.end?.findings }
+            let own = [history.record.attachments] + found.map(\.attachments)
             return own.flatMap { $0?.files ?? [] }
         }
         // A file of another size was converted or redacted, so its stored bytes are not what the model got.
@@ -133,7 +135,7 @@ final class StepObserver: Sendable {
     private func pack(
         _ body: JSONObject, into record: inout StepRecord, of attempt: Attempt, pieces: (String) -> [RequestPool.Piece]
     ) -> JSONValue {
-        let steps = attempt.state.withLock { $0.history.steps }
+        let steps = attempt.withHistory { $0.steps }
         let (packed, additions) = self.pool.withLock { stored in
             var pool = stored.take() ?? RequestPool(steps.values.lazy.compactMap { $0.end?.decodedRecord })
             // A new pool stores again what it needs.

@@ -12,11 +12,7 @@ extension Attempt {
         var isRepeated = false
         var warning: String?
         let (known, stall, isReplaying) = self.state.withLock { state -> (RunHistory.Step?, RunStall?, Bool) in
-            if state.replay.order?.isExact == true, case let known = state.history.steps[start.key]?.start,
-                let stall = state.replay.check?.swaps.stall(at: start, known: known)
-            {
-                return (nil, stall, true)
-            }
+            if let stall = state.replay.checkForSwap(start, in: state.history) { return (nil, stall, true) }
             guard let known = state.history.steps[start.key] else { return (nil, nil, state.replay.check != nil) }
             let (start, prompt) = state.replay.copied.earlierForm(
                 of: start, prompt: prompt, like: known.start, in: state.history,
@@ -24,10 +20,10 @@ extension Attempt {
             switch StepMatch(start, prompt: prompt, with: known, in: state.history, check: state.replay.check) {
             case .same(let difference):
                 // A loop of such steps must leave room for other warnings.
-                if (state.warnings ?? state.history.record.warnings ?? []).count < RunWarning.countMax / 2 {
+                if (state.results.warnings ?? state.history.record.warnings ?? []).count < RunWarning.countMax / 2 {
                     warning = difference
                 }
-                state.replay.check?.match(known)
+                state.replay.match(known)
                 return (known, nil, state.replay.held > 0)
             // Such a run is replayed only for its undo, and must execute no other step.
             case .replaces where state.history.record.isRetryByPosition: return (nil, .retryByPosition, true)
@@ -52,15 +48,15 @@ extension Attempt {
             return known
         }
         if let stall = try await self.awaitReplay(before: start) { try await self.stall(stall, at: start.key) }
-        self.state.withLock { $0.replay.check?.noteNewStep() }
+        self.state.withLock { $0.replay.noteNewStep() }
         return nil
     }
 
     /// Returns nil once the replay has asked for the steps that come before this one, or else why it has not.
     func awaitReplay(before start: StepStart, atMost limit: Duration? = nil) async throws -> RunStall? {
         guard self.state.withLock({ $0.replay.check?.timeout(for: start) }) != nil else { return nil }
-        self.state.withLock { $0.replay.held += 1 }
-        defer { self.change { $0.replay.held -= 1 } }
+        self.state.withLock { $0.replay.hold() }
+        defer { self.change { $0.replay.release() } }
         let since = ContinuousClock.now
         while true {
             let version = self.inbox.signal.version
@@ -73,7 +69,7 @@ extension Attempt {
                 return isOverdue ? .some(replay.stall(at: start)) : nil
             }
             if let outcome { return outcome }
-            guard !self.state.withLock({ $0.isOver }) else { throw CancellationError() }
+            guard !self.isClosed else { throw CancellationError() }
             try await self.inbox.signal.wait(after: version)
         }
     }
@@ -93,10 +89,7 @@ extension Attempt {
     /// Logs the warning and puts it on the run, once. Every reader of the run sees it, so it must quote no step's values.
     package func warn(_ message: String, at step: String? = nil) async {
         let warning = RunWarning(at: step, Secrets.redactor.redact(message))
-        let isNew = self.state.withLock { state in
-            state.warnings = state.warnings ?? state.history.record.warnings
-            return !state.isOver && warning.add(to: &state.warnings)
-        }
+        let isNew = self.state.withLock { $0.results.add(warning, after: $0.history.record.warnings) }
         guard isNew, !self.isDryRun else { return }
         self.service.logger.warning(
             "a run has a warning",
@@ -111,11 +104,12 @@ extension Attempt {
     func note(_ stall: RunStall, stopping key: String? = nil) {
         var stall = stall
         stall.request = key
-        self.change { state in
-            state.replay.stall = state.replay.stall ?? stall
-            if let key { state.replay.stoppedKeys.append(key) }
-        }
+        self.change { $0.replay.note(stall) }
     }
+
+    /// A branch waits for the node, so the run must not park until `releaseHold`.
+    func hold() { self.change { $0.replay.hold() } }
+    func releaseHold() { self.change { $0.releaseHold() } }
 
     func stall(_ stall: RunStall, at key: String) async throws -> Never {
         self.note(stall, stopping: key)

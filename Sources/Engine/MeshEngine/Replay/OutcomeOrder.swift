@@ -52,8 +52,8 @@ final class OutcomeOrder: Sendable {
     func announce(_ key: String, of attempt: Attempt) async throws {
         if self.state.withLock({ $0.listed.contains(key) || $0.possible.allSatisfy { $0 == key } }) { return }
         // Nothing would wake a run that parked now.
-        attempt.change { $0.replay.held += 1 }
-        defer { attempt.change { $0.releaseHold() } }
+        attempt.hold()
+        defer { attempt.releaseHold() }
         var backoff = PollBackoff(for: .seconds(60))
         repeat {
             // The first read may have begun before the step ended.
@@ -61,7 +61,7 @@ final class OutcomeOrder: Sendable {
                 await self.reading(attempt).value
                 if self.state.withLock({ $0.listed.contains(key) }) { return }
             }
-        } while try await backoff.wait() && !attempt.state.withLock({ $0.isOver })
+        } while try await backoff.wait() && !attempt.isClosed
         attempt.abandon()
         throw CancellationError()
     }
@@ -78,7 +78,7 @@ final class OutcomeOrder: Sendable {
     private func read(_ attempt: Attempt) async {
         await attempt.refresh()
         let count = self.state.withLock { $0.count }
-        let ended = attempt.state.withLock { Array($0.history.endedKeys.dropFirst(count)) }
+        let ended = attempt.withHistory { Array($0.endedKeys.dropFirst(count)) }
         let keys = self.state.withLock { state in ended.filter(state.possible.contains) }
         if !keys.isEmpty { try? await self.channel.send(JSON.encode(NodeFrame.order(keys))) }
         for key in keys { self.close(key) }

@@ -17,7 +17,7 @@ struct StallReport {
 
     func completing(_ stall: RunStall) async -> RunStall {
         let (history, worker, isChanged) = self.attempt.state.withLock {
-            ($0.history, $0.worker, $0.replay.check?.isChanged)
+            ($0.history, self.attempt.worker, $0.replay.check?.isChanged)
         }
         let isShown = !self.attempt.observer.isOff && history.showsValues
         var stall = stall
@@ -54,7 +54,7 @@ struct StallReport {
 
     /// The input of a step that a person must settle. Only a worker knows that of its own steps.
     func input(of start: StepStart) async -> JSONValue? {
-        let worker = self.attempt.state.withLock { $0.worker }
+        let worker = self.attempt.worker
         guard start.work != nil,
             worker?.hasDiagnostics == true || worker?.features.contains(WorkerFrame.retriesFeature) == true
         else { return start.input }
@@ -68,7 +68,9 @@ struct StallReport {
         let frame = NodeFrame.describe(key: key, wantsInput: wantsInput)
         guard (try? await worker.send(JSON.encode(frame))) != nil else { return nil }
         var backoff = PollBackoff(for: Self.answerTimeout)
-        while self.attempt.state.withLock({ $0.replay.descriptions[key] == nil && !$0.hasReturned && !$0.isOver }),
+        while self.attempt.state.withLock({
+            $0.replay.descriptions[key] == nil && !$0.results.hasReturned && !$0.results.isOver
+        }),
             (try? await backoff.wait()) == true
         {}
         return self.attempt.state.withLock { $0.replay.descriptions[key] }

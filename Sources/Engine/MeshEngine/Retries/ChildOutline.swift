@@ -71,8 +71,8 @@ extension Attempt {
             end.findings?.account = account
         }
         guard self.record.parent != nil else { return }
-        let (isKnown, hasEffect) = self.state.withLock {
-            ($0.history.hasRecognizableSteps, $0.hasEffect || $0.history.hasEffect)
+        let (isKnown, hasEffect) = self.withHistory { history in
+            (history.hasRecognizableSteps, self.effects.withLock { $0.hasEffect } || history.hasEffect)
         }
         // Nothing is known of the steps before a continuation.
         let isPartial = !isKnown || end.status != .completed && self.record.lineage?.followsContinuation == true

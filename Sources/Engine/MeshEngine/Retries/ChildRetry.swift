@@ -29,7 +29,7 @@ enum ChildRetry: Sendable {
             start.childCall?.run = child
             start.childCall?.earlierRun = nil
             start.facts?.isBorrowed = nil
-            attempt.state.withLock { [start] in $0.children.ids[start.key] = child }
+            attempt.children.withLock { [start] in _ = $0.add(child, at: start.key) }
             try await attempt.begin(start, wait)
         }
         switch retry {
@@ -89,7 +89,7 @@ extension Retries {
         try child.checkHasRecognizableSteps(calledAt: step.key)
         var request = RetryRequest(acceptsChanges: parent.lineage?.acceptsChanges == true)
         request.matchesByInput = parent.lineage?.matchesByInput == true
-        request.settled.rows = attempt.state.withLock { $0.settlements(ofChildIn: step.effect) }
+        request.settled.rows = attempt.settlements(ofChildIn: step.effect)
         request = request.forChild(in: step.effect)
         (request.restarts, request.borrowsChildren) = (isUndone, isBorrowed)
         let copy = Copy(
@@ -101,9 +101,13 @@ extension Retries {
     }
 }
 
-extension AttemptState {
-    fileprivate mutating func settlements(ofChildIn slot: String) -> [EarlierStep] {
-        self.childSettlements = self.childSettlements ?? self.history.earlier.filter { $0.path != nil }
-        return self.childSettlements?.filter { $0.path?.first == slot } ?? []
+extension Attempt {
+    fileprivate func settlements(ofChildIn slot: String) -> [EarlierStep] {
+        self.withHistory { history in
+            self.childSettlements.withLock { rows in
+                rows = rows ?? history.earlier.filter { $0.path != nil }
+                return rows?.filter { $0.path?.first == slot } ?? []
+            }
+        }
     }
 }

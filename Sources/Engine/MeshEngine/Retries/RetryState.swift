@@ -11,21 +11,21 @@ struct RetryState: Sendable {
         case none
     }
 
-    var table: StepTable
-    var path: RetryPath
-    var order: StepOrder.Progress
+    private(set) var table: StepTable
+    private var path: RetryPath
+    private var order: StepOrder.Progress
     /// The slots of the steps that this attempt has met, by their keys.
-    var slots: [String: String] = [:]
+    private(set) var slots: [String: String] = [:]
     /// The keys of the copies that have lost their positions, of which the worker has not been told.
-    var withdrawn: Set<String> = []
+    private var withdrawn: Set<String> = []
     /// Ends when the journal has the latest parting.
-    var parting: Task<Void, any Error>?
+    private(set) var parting: Task<Void, any Error>?
     /// The steps that wait for the other tasks to claim theirs, by their keys.
-    var doubts: [String: (number: Int, request: StepTable.Request)] = [:]
+    private var doubts: [String: (number: Int, request: StepTable.Request)] = [:]
     /// The rows whose errors steps have got, by the keys of those steps.
-    var standing: [String: EarlierStep] = [:]
+    private(set) var standing: [String: EarlierStep] = [:]
     /// A step that this run has executed has failed, so its task may take another path than before.
-    var hasNewFailure = false
+    private(set) var hasNewFailure = false
     /// The tasks that have drawn a new value, and those that have started them.
     private var drawing: Set<Substring> = []
     private var aboveDrawing: Set<Substring> = []
@@ -41,8 +41,116 @@ struct RetryState: Sendable {
         for step in run.steps.values where step.start.facts?.isDrawn == true { self.noteDraw(at: step.start.key) }
     }
 
+    /// Every further step executes, with the idempotency key of its position.
+    var isExhausted: Bool { self.table.isExhausted && self.path.isOver }
+
+    mutating func reach(_ key: String, withInner: Bool) { self.path.reach(key, withInner: withInner) }
+    mutating func skip(prefix: String) { self.path.skip(prefix: prefix) }
+    mutating func noteNewFailure() { self.hasNewFailure = true }
+
+    /// The function answers a failure with another try or with a pause. A pause has no slot.
+    mutating func noteFurtherTry(at key: String, slot: String?) {
+        self.hasNewFailure = false
+        if let slot { self.slots[key] = slot }
+    }
+
+    /// True, once, if a copy has lost this position.
+    mutating func takeWithdrawal(of key: String) -> Bool { self.withdrawn.remove(key) != nil }
+
+    /// The keys of the earlier runs' effects that the function has not asked for.
+    func unclaimedEffects(in run: RunHistory) -> [String] {
+        let copies = self.path.unreached.compactMap { run.steps[$0] }.filter {
+            $0.hasEffect && ($0.start.copy != .exact || $0.start.facts?.isProvisional == true)
+        }
+        return copies.sorted { $0.index < $1.index }.map(\.start.key) + self.table.unclaimedEffects.map(\.start.key)
+    }
+
+    // MARK: The table
+
+    /// Gives the step what the table says of it, unless it is unsettled.
+    mutating func claim(_ request: inout StepTable.Request, in run: RunHistory) -> (StepTable.Verdict, EarlierStep?) {
+        let key = request.start.key
+        request.differsByInput = run.record.lineage?.matchesByInput == true && !self.hasDrawn(before: key)
+        let verdict = self.table.verdict(for: request)
+        let fresh = self.table.hasUsed(slot: key) ? "\(key)@\(run.id.prefix(8))" : key
+        var (start, slot) = (request.start, fresh)
+        var row: EarlierStep?
+        switch verdict {
+        case .unsettled:
+            self.doubts[key] = (self.doubts[key]?.number ?? self.doubts.count, request)
+            return (verdict, nil)
+        case .new: break
+        case .recorded(let index), .again(let index), .anew(let index), .outcomeUnknown(let index):
+            let found = self.table.rows[index]
+            start.adopt(found, isInPlace: request.isInPlace)
+            if verdict == .recorded(index) { start.copy = .exact }
+            if start.copy != nil, found.end?.error != nil { self.standing[key] = found }
+            if verdict != .anew(index) { slot = found.slot }
+            start.slot = slot == key ? nil : slot
+            self.table.claim(index, by: start)
+            row = found
+        }
+        start.slot = slot == key ? nil : slot
+        if start.copy == nil ? start.draws || row?.has(.draws) == true : row?.start.facts?.isDrawn == true {
+            start.facts?.isDrawn = true
+            self.noteDraw(at: key)
+        }
+        self.slots[key] = slot
+        request.start = start
+        return (verdict, row)
+    }
+
+    /// The keys of the steps that wait for the other tasks to claim theirs.
+    var doubtKeys: some Collection<String> { self.doubts.keys }
+
+    /// Those of them that are still unsettled, in the order in which they came.
+    var unsettled: [Doubt] {
+        self.doubts.values.sorted { $0.number < $1.number }.prefix(Doubt.storedMax).compactMap { waiting -> Doubt? in
+            guard case .unsettled(let rows) = self.table.verdict(for: waiting.request) else { return nil }
+            let start = waiting.request.start
+            return Doubt(start, among: rows, of: self.table, cause: self.hasDrawn(before: start.key) ? .newValue : nil)
+        }
+    }
+
+    mutating func endDoubt(at key: String) { self.doubts[key] = nil }
+
+    // MARK: Positions
+
+    /// Gives the step its scope and rank, and removes the copies that have lost their positions from `run` and `replay`.
+    ///
+    /// - Parameter record: returns a task that records a parting after the given task has ended.
+    mutating func findPlace(
+        of start: inout StepStart, prompt: String?, in run: inout RunHistory, _ replay: inout ReplayProgress,
+        record: (RetryPath.Parting, Task<Void, any Error>?) -> Task<Void, any Error>?
+    ) -> (place: Place, wasCopied: Bool) {
+        let scope = start.scope { self.slots[$0] }
+        start.facts?.scope = scope
+        let (place, parting) = self.place(start, prompt: prompt, in: run, replay)
+        if let parting {
+            for row in run.part(parting) { self.table.add(row, isCounted: true) }
+            for index in parting.rows.compactMap(self.table.row(withSlot:)) { self.table.displace(index) }
+            self.withdrawn.formUnion(parting.copies)
+            replay.forget(parting.copies)
+            self.parting = record(parting, self.parting)
+        }
+        let recordedRank = place == .recorded ? run.steps[start.key]?.start.facts?.rank : nil
+        let rank = self.order.note(start.key, recordedRank: recordedRank)
+        start.facts?.rank = rank
+        if place == .recorded, let known = run.steps[start.key] {
+            self.path.reach(start.key, withInner: known.end != nil && known.start.kind != .model)
+            if !start.kind.isDecision { self.slots[start.key] = known.start.effect }
+            if !known.isCopied { (start.slot, start.facts) = (known.start.slot, known.start.facts ?? start.facts) }
+            return (place, false)
+        }
+        // A copy that cannot become a row gives way.
+        let wasCopied = self.takeWithdrawal(of: start.key) || run.steps[start.key] != nil
+        run.forget(start.key)
+        replay.hold()
+        return (place, wasCopied)
+    }
+
     /// Compares the step with what has its key, and parts the paths if they differ.
-    mutating func place(_ start: StepStart, prompt: String?, in run: RunHistory, _ replay: AttemptState.Replay)
+    private mutating func place(_ start: StepStart, prompt: String?, in run: RunHistory, _ replay: ReplayProgress)
         -> (
             place: Place, parting: RetryPath.Parting?
         )
@@ -87,7 +195,7 @@ struct RetryState: Sendable {
     /// False if the copy gives way. True also if an exact copy differs, since the replay then stalls.
     private func fits(
         _ start: StepStart, prompt: String?, copy: RunHistory.Step, in run: RunHistory,
-        _ replay: AttemptState.Replay
+        _ replay: ReplayProgress
     ) -> Bool {
         let old = copy.start
         let isChanged = replay.check?.isChanged == true
@@ -115,7 +223,7 @@ struct RetryState: Sendable {
             && !(isChanged && isEffect && (start.kind == .agent || self.table.count(like: old) > 1))
     }
 
-    private func fits(_ start: StepStart, row: EarlierStep, _ replay: AttemptState.Replay) -> Bool {
+    private func fits(_ start: StepStart, row: EarlierStep, _ replay: ReplayProgress) -> Bool {
         let old = row.start
         guard old.kind == start.kind, old.name == start.name else { return false }
         let isChanged = replay.check?.isChanged == true
@@ -132,14 +240,14 @@ struct RetryState: Sendable {
 
     // MARK: New values
 
-    mutating func noteDraw(at key: String) {
+    private mutating func noteDraw(at key: String) {
         let task = Self.task(of: key)
         self.drawing.insert(task.last ?? "")
         self.aboveDrawing.formUnion(task)
     }
 
     /// Whether the step's task may have built its input from a value that the earlier run did not have.
-    func hasDrawn(before key: String) -> Bool {
+    private func hasDrawn(before key: String) -> Bool {
         let task = Self.task(of: key)
         return self.aboveDrawing.contains(task.last ?? "") || task.contains(where: self.drawing.contains)
     }
@@ -148,5 +256,23 @@ struct RetryState: Sendable {
     private static func task(of key: String) -> [Substring] {
         let plain = StepKey.outerKeys(of: key).map { Substring($0 + "/") }.prefix(while: StepKey.isPlain)
         return [""] + plain
+    }
+}
+
+extension StepStart {
+    /// Takes over what is known of the earlier step that it is.
+    fileprivate mutating func adopt(_ row: EarlierStep, isInPlace: Bool) {
+        var facts = self.facts ?? StepFacts()
+        facts.claims = row.slot
+        (facts.hadEffect, facts.outline) = (row.start.facts?.hadEffect, row.start.facts?.outline)
+        facts.isBorrowed = row.start.facts?.isBorrowed
+        facts.isSettled = row.has(.settled) || row.outcome == .failed && row.has(.once) ? true : nil
+        facts.isGuess = !isInPlace && StepTable.hidesInput(self) && row.has(.effect) ? true : nil
+        self.facts = facts
+        // A child without an effect that has completed starts from its beginning.
+        let resumes = row.outcome != .completed || row.has(.keepsEnd)
+        self.childCall?.earlierRun = resumes ? row.start.earlierChild : nil
+        // A child's idempotency keys are derived from its digest too.
+        if self.kind == .agent, self.earlierDigests.contains(row.start.digest ?? "") { self.digest = row.start.digest }
     }
 }

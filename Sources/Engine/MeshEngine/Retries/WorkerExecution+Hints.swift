@@ -16,7 +16,7 @@ extension WorkerExecution {
 
     /// Keeps what a frame says for its step's `StepFacts`. Its cause matters only after a failure, and is not read before.
     func noteHint(of parsed: WorkerLine, in line: [UInt8]) {
-        var (hint, isChat) = (AttemptState.Hint(), false)
+        var (hint, isChat) = (FactSources.Hint(), false)
         let key: String
         switch parsed {
         case .frame(.step(let own, let step)): (key, hint.isHidden) = (own, step.hidden == true)
@@ -24,10 +24,10 @@ extension WorkerExecution {
         case .frame(.request(let own, let request)) where request.isStep: key = own
         default: return
         }
-        if self.attempt.state.withLock({ !$0.failures.isEmpty }), let cause = try? JSON.decode(Cause.self, from: line) {
+        if self.attempt.factSources.withLock({ $0.hasFailures }), let cause = try? JSON.decode(Cause.self, from: line) {
             hint.cause = isChat ? cause.afterOutcome : cause.after
         }
         guard hint.isHidden || hint.cause != nil || hint.previous != nil else { return }
-        self.attempt.state.withLock { [hint] in $0.hints[key] = hint }
+        self.attempt.factSources.withLock { [hint] in $0.note(hint, at: key) }
     }
 }

@@ -162,8 +162,7 @@ extension Attempt {
     private static let changesMax = (inlineBytes: 48 << 10, bytes: 384 << 10)
 
     var hasUsedWorkspace: Bool {
-        let (start, shared) = self.state.withLock { ($0.history.record.workspace, $0.workspace) }
-        return start != nil || shared?.state.withLock { $0.snapshot } != nil
+        self.withHistory { $0.record.workspace != nil } || self.workspace?.state.withLock { $0.snapshot } != nil
     }
 
     /// The files of a conversation's tools begin a workspace, since a rewind restores only that.
@@ -194,7 +193,7 @@ extension Attempt {
         var stored = table.files
         if try await self.writesToWorkspace(of: table) {
             let inWorkspace = writes.filter { WorkPath(inTable: $0.key) != nil }
-            self.state.withLock { $0.lastWrites = inWorkspace }
+            self.ownFiles.withLock { $0.keep(forWorkspace: inWorkspace) }
             writes = writes.filter { inWorkspace[$0.key] == nil }
             stored = stored.filter { WorkPath(inTable: $0.key) == nil }
         }

@@ -1,7 +1,6 @@
 internal import MeshAPI
 internal import MeshRuns
 internal import MeshStore
-internal import Synchronization
 
 /// Undoes the children of a run, in turn with its own steps.
 ///
@@ -13,7 +12,7 @@ struct ChildUndo {
 
     /// Nil unless the run is undoing its steps, and that covers its children.
     init?(_ attempt: Attempt) {
-        let applies = attempt.state.withLock { $0.history.record.undo != nil && $0.history.record.open?.undoing != nil }
+        let applies = attempt.withHistory { $0.record.undo != nil && $0.record.open?.undoing != nil }
         guard applies, !attempt.isDryRun else { return nil }
         self.attempt = attempt
     }

@@ -11,7 +11,7 @@ extension WorkerExecution {
     func chat(_ frame: WorkerFrame.Chat, key: String) async throws -> NodeFrame.Answer? {
         let sessionRun = SessionRun(self.attempt)
         var chat = try self.chats.withLock { try $0.take(continuedBy: frame) }
-        chat.add(self.attempt.state.withLock { $0.calls.accounts })
+        chat.add(self.attempt.calls.withLock { $0.accounts })
         for (key, call, result) in chat.latestResults where chat.usesHistory {
             sessionRun.note(call, result: result, at: key)
         }
@@ -60,21 +60,21 @@ extension WorkerExecution {
 
     /// For `tools_of`. The node takes the steps that the agent would, such as approvals, below the frame's key.
     private func useAllTools(_ frame: WorkerFrame.MCP, key: String) async throws -> JSONValue {
-        self.attempt.state.withLock { _ = $0.lentKeys.insert(key) }
+        self.attempt.calls.withLock { $0.lend(key) }
         let permissions = self.attempt.ownersService.permissions
         let tools = Result { try permissions.tools(of: frame.agent, all: true) }
         if case .success(let source) = tools { self.chats.withLock { $0.fileSource = source } }
         let value: JSONValue
         // A replay does not need the agent. A child and a remote agent have further steps to replay, and the step of
         // an actor has its reply instead of the tool's text.
-        var known = self.attempt.state.withLock { $0.history.steps[key] }
+        var known = self.attempt.recordedStep(at: key)
         if let end = known?.end, known?.start.kind != .agent { known?.end = try await self.attempt.values.whole(end) }
         if let known, let end = known.end,
             known.start.copy ?? .exact == .exact, known.start.kind != .agent, !known.start.isActorCall,
             known.start.facts?.isProvisional != true,
             frame.call == nil || end.result?.value.object == nil
         {
-            self.attempt.state.withLock { $0.changeRetry { $0.path.reach(key, withInner: true) } }
+            self.attempt.reach(key, withInner: true)
             if let error = try await self.attempt.execute(known.start, { _ in .null }).error {
                 throw error == .canceled ? CancellationError() : error.thrown(by: key)
             }

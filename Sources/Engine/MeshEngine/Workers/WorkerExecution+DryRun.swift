@@ -2,7 +2,6 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshRuns
 package import MeshWorkers
-internal import Synchronization
 
 // Replays an open run on a worker that is being checked. Its attempt executes no step, and sends the run actor nothing.
 extension WorkerExecution {
@@ -42,16 +41,12 @@ extension WorkerExecution {
     private func stallAfterSilence() async throws -> RunStall? {
         while true {
             try await Task.sleep(for: Self.settleTime / 2)
-            let state = self.attempt.state.withLock { $0 }
-            guard !state.isOver else {
+            guard let (replay, changed) = self.attempt.replayProgress else {
                 throw MeshError(.unavailable, "the mesh or the worker failed during the check", hint: "check again")
             }
-            if let stall = state.replay.stall { return await StallReport(attempt: self.attempt).completing(stall) }
-            let timeout =
-                state.replay.stoppedKeys.isEmpty ? ReplayCheck.timeouts.others : state.replay.check?.timeout(for: nil)
-            if state.replay.held == 0, .now - state.changed >= timeout ?? Self.settleTime {
-                return state.replay.check?.stall(at: nil)
-            }
+            if let stall = replay.stall { return await StallReport(attempt: self.attempt).completing(stall) }
+            let timeout = replay.stoppedKeys.isEmpty ? ReplayCheck.timeouts.others : replay.check?.timeout(for: nil)
+            if replay.held == 0, .now - changed >= timeout ?? Self.settleTime { return replay.check?.stall(at: nil) }
         }
     }
 }

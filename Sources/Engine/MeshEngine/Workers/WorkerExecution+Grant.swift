@@ -20,9 +20,9 @@ extension WorkerExecution {
     /// Call it after `beginOrder`, since the order tells the worker which steps are new.
     func makeGrant() -> StepGrant? {
         guard !self.attempt.isDryRun, self.attempt.interceptor == nil, self.order?.isExact == true else { return nil }
-        var grant = self.attempt.state.withLock { state -> StepGrant? in
-            let record = state.history.record
-            guard record.open != nil, record.open?.undoing == nil, state.history.undoKeys == nil else { return nil }
+        var grant = self.attempt.withHistory { history -> StepGrant? in
+            let record = history.record
+            guard record.open != nil, record.open?.undoing == nil, history.undoKeys == nil else { return nil }
             // A step that an earlier run has undone has another idempotency key than the worker would derive.
             guard record.lineage?.undone?.isEmpty != false else { return nil }
             // A budget may refuse a model or memory step, and an undo must wait for the undos of children.
@@ -41,23 +41,15 @@ extension WorkerExecution {
     func nextTerm() -> StepGrant.Term? {
         let (clock, barriers) = self.granting.withLock { ($0.grant == nil ? nil : $0.clock, $0.barriers) }
         guard let clock, !self.attempt.actors.mesh.isDraining else { return nil }
-        let now = ContinuousClock.now
-        return self.attempt.state.withLock { state in
-            let end = min(state.leaseEnd, now + Self.termMax)
-            guard end > now, !state.isOver, !state.drain.shouldYield, !state.drain.isYielding,
-                state.replay.stall == nil, state.outcome == nil, state.history.record.open?.stop == nil,
-                state.replay.check?.isOver == true, state.takesOnlyNewSteps, state.waits.queue.waiting.isEmpty,
-                let until = clock.reading(at: end)
-            else { return nil }
-            state.termEnd = max(state.termEnd ?? end, end)
-            return StepGrant.Term(until: until, after: barriers == 0 ? nil : barriers)
+        return self.attempt.lendTerm(atMost: Self.termMax) { end in
+            clock.reading(at: end).map { StepGrant.Term(until: $0, after: barriers == 0 ? nil : barriers) }
         }
     }
 
     /// The worker has ended the function, so it begins no further step.
     func endGrant() {
         self.granting.withLock { $0.grant = nil }
-        self.attempt.state.withLock { $0.termEnd = nil }
+        self.attempt.endTerm()
     }
 
     /// What a worker sends until it has stopped. One that is blocked gets the rest of its term, and as long again.

@@ -2,7 +2,6 @@ internal import MeshAPI
 internal import MeshRuns
 internal import MeshStore
 internal import MeshWorkers
-internal import Synchronization
 
 // The frames for which the worker executes nothing itself.
 extension WorkerExecution {
@@ -43,10 +42,7 @@ extension WorkerExecution {
         case .file(let index): return result(try await self.attempt.base64(ofFileAt: index))
         case .patch: return result(try await self.attempt.isPatched(key))
         case .peek:
-            self.attempt.change { state in
-                state.replay.check?.peek(at: state.history.steps[key])
-                state.changeRetry { $0.path.reach(key, withInner: false) }
-            }
+            self.attempt.peek(at: key)
             guard let end = self.attempt.recordedEnd(of: key) else { return .absent }
             return NodeFrame.Answer(try await self.attempt.values.whole(end)) ?? .absent
         case .history(let count): return result(try await self.history(lastExchanges: max(0, count ?? 50)))
@@ -55,7 +51,7 @@ extension WorkerExecution {
 
     private func search(_ frame: WorkerFrame.Search, key: String) async throws -> StepEnd {
         let identity = StepIdentity(key: key, kind: .memory, name: "search", input: JSONValue(encoding: frame))
-        let start = self.attempt.state.withLock { StepStart(identity, in: $0.history) }
+        let start = self.attempt.withHistory { StepStart(identity, in: $0) }
         return try await self.attempt.execute(start, mode: .lazy) { step in
             let owner = self.attempt.service.engine.service(forOwnerOf: self.attempt.record)
             guard let pipelines = owner.settings.pipelines else {
@@ -73,8 +69,8 @@ extension WorkerExecution {
         // A worker that records what it reads asks for the chunks of a recorded child only if it lacks some.
         let wantsChunks = attempt.recordedEnd(of: key).map { $0.error != .canceled && self.order?.isExact == true }
         guard wantsChunks ?? !attempt.isDryRun else { return try await call() }
-        attempt.change { $0.waits.streams += 1 }
-        defer { attempt.change { $0.waits.streams -= 1 } }
+        attempt.addStreams(1)
+        defer { attempt.addStreams(-1) }
         let ended = Signal(period: .seconds(1))
         return try await withThrowingTaskGroup(of: JSONValue.self) { group in
             group.addTask {

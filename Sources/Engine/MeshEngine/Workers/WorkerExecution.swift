@@ -56,10 +56,7 @@ package final class WorkerExecution: Sendable {
         self.attempt = attempt
         self.contract = contract
         self.channel = channel
-        attempt.state.withLock { state in
-            state.worker = channel
-            state.calls.noteAccounts(in: state.history)
-        }
+        attempt.attach(channel)
         self.state.withLock { $0.turn = attempt.history.steps.values.compactMap(\.start.turn).max() ?? 0 }
     }
 
@@ -72,7 +69,7 @@ package final class WorkerExecution: Sendable {
         var finish = try? await self.serve()
         if let outcome = finish, let stall = self.stall(at: outcome) {
             self.attempt.note(stall)
-            self.attempt.change { $0.hasReturned = true }
+            self.attempt.noteReturn()
             try? await self.attempt.suspend()
             finish = nil
         }
@@ -82,7 +79,7 @@ package final class WorkerExecution: Sendable {
             try? await self.send(.stop(self.attempt.isStopping ? .canceled : .suspended))
         }
         if let finish { await self.endBody(usage: finish.usage) }
-        if self.attempt.state.withLock({ $0.termEnd != nil && !$0.isOver }) {
+        if self.attempt.mayHaveLateSteps {
             // The node has failed the run, and its worker should not use the rest of the term.
             if finish != nil { try? await self.channel.send(JSON.encode(NodeFrame.stop(.suspended))) }
             await self.takeLateSteps()
@@ -109,7 +106,7 @@ package final class WorkerExecution: Sendable {
         let streamed = self.contract.streaming ? ChunkText.output(body?.text ?? "", values: self.streamsValues) : .null
         let output = finish.next == nil ? finish.output ?? streamed : .null
         let files = try await self.attempt.prepareFiles(self.attempt.interceptor == nil ? finish.files ?? [:] : [:])
-        self.attempt.change { $0.files = files }
+        self.attempt.keep(files)
         if finish.next == nil { self.run.remember(ChatMessage(.assistant, output.text)) }
         return output
     }
@@ -125,7 +122,7 @@ package final class WorkerExecution: Sendable {
             case .output(let key, _) where key != WorkerFrame.body: try? await self.handle(frame)
             case .finish: self.endGrant()
             // A replay needs them to reach the steps.
-            case .note(let events): _ = await self.record(events)
+            case .note(let events): _ = await self.attempt.record(notes: events)
             default: break
             }
         }
@@ -142,9 +139,7 @@ package final class WorkerExecution: Sendable {
     func stall(at outcome: WorkerFrame.Outcome) -> RunStall? {
         if let undo = self.state.withLock({ $0.undo }) { return undo.isEmpty ? nil : .beforeUndo }
         guard !self.isEphemeral else { return nil }
-        var early = self.attempt.state.withLock { $0.replay.check?.stall(atEnd: outcome.error) }
-        early?.location = outcome.location?.clipped(to: AgentLimits.noteLengthMax)
-        return self.attempt.state.withLock { $0.replay.stall } ?? early
+        return self.attempt.stall(atEnd: outcome)
     }
 
     /// A worker that cannot be reached ends the attempt, so that no step records this as its error.
@@ -167,20 +162,14 @@ package final class WorkerExecution: Sendable {
         try await self.stallIfWorkerLacksFeature()
         var start = NodeFrame.Run(self.run, attempt: self.attempt.number)
         let notes = self.beginOrder(in: &start)
-        self.attempt.state.withLock { state in
-            var replay = ReplayCheck(state.history, for: self.channel.versions[self.run.agent])
-            start.describe(state.history.record, isChanged: replay.isChanged)
-            start.undo = state.history.undoKeys
-            start.retries = state.history.record.lineage?.hasTable
-            start.traceparent = state.history.record.trace?.traceparent()
-            start.run = state.history.record.undoneRun ?? start.run
-            if self.channel.hasDiagnostics || self.channel.isOrdered {
-                start.earlier = state.history.record.lineage?.earlier
-            }
-            // An undo replays only as far as its steps.
-            if start.undo != nil { replay.skip(prefix: "") }
-            state.replay.check = replay
-            state.replay.awaitsUndo = start.undo != nil
+        self.attempt.beginReplay(for: self.channel.versions[self.run.agent]) { history, isChanged in
+            start.describe(history.record, isChanged: isChanged)
+            start.undo = history.undoKeys
+            start.retries = history.record.lineage?.hasTable
+            start.traceparent = history.record.trace?.traceparent()
+            start.run = history.record.undoneRun ?? start.run
+            if self.channel.hasDiagnostics || self.channel.isOrdered { start.earlier = history.record.lineage?.earlier }
+            return start.undo != nil
         }
         start.conversation = true
         start.diagnostics = self.channel.hasDiagnostics ? true : nil
@@ -221,7 +210,7 @@ package final class WorkerExecution: Sendable {
                         return outcome
                     case .fatal(let outcome): return outcome
                     case .frame(.note(let events)):
-                        guard await self.record(events) else { return nil }
+                        guard await self.attempt.record(notes: events) else { return nil }
                         self.granting.withLock { $0.barriers += 1 }
                     case .frame(let frame): try await self.handle(frame)
                     case .refused(let key, let error):
@@ -267,7 +256,7 @@ package final class WorkerExecution: Sendable {
     private func handle(_ frame: WorkerFrame) async throws {
         switch frame {
         case .output where self.attempt.isDryRun, .cancel where self.attempt.isDryRun: break
-        case .drain: self.attempt.change { $0.drain.shouldYield = !self.isEphemeral }
+        case .drain: self.attempt.noteDrainOfWorker()
         case .stopped: self.endGrant()
         case .finish, .note: break
         case .output(let key, let output):
@@ -281,17 +270,13 @@ package final class WorkerExecution: Sendable {
             self.note(clock: outcome.clock)
             self.state.withLock { $0.open[key] }?.frames?.yield(.end(outcome))
         case .busy: self.attempt.noteActivity()
-        case .readID: self.attempt.state.withLock { $0.replay.copied.hasReadID = true }
+        case .readID: self.attempt.noteReadOfID()
         case .cancel(let key):
             await self.cancel(key)
             self.granting.withLock { $0.barriers += 1 }
         case .warn(let key, let message): await self.attempt.warn(message, at: key)
-        case .described(let key, let description): self.attempt.change { $0.replay.descriptions[key] = description }
-        case .skip(let key):
-            self.attempt.change { state in
-                state.replay.check?.skip(prefix: key)
-                state.changeRetry { $0.path.skip(prefix: key) }
-            }
+        case .described(let key, let description): self.attempt.note(description, of: key)
+        case .skip(let key): self.attempt.skip(prefix: key)
         case .stall(let key, let reason):
             self.attempt.note(RunStall(at: key, String(reason.prefix(1_024))), stopping: key)
         case .step(let key, let step):
@@ -302,14 +287,12 @@ package final class WorkerExecution: Sendable {
             guard self.admits(key) || !request.isStep else { return }
             self.attempt.note(request.serves, at: key)
             // A cancel may come before the task has begun.
-            if case .receive(let frame) = request {
-                self.attempt.state.withLock { $0.waits.receives[key] = frame.name }
-            }
+            if case .receive(let frame) = request { self.attempt.beginReceive(of: frame.name, at: key) }
             self.spawn(key, frames: nil, hasPosition: request.isStep) {
                 // In a dry run, the time that the node takes to answer is no silence of the worker.
                 let holds = self.attempt.isDryRun && !request.isStep
-                if holds { self.attempt.change { $0.replay.held += 1 } }
-                defer { if holds { self.attempt.change { $0.releaseHold() } } }
+                if holds { self.attempt.hold() }
+                defer { if holds { self.attempt.releaseHold() } }
                 if case .ask = request { try await self.untilBodyHasBegun() }
                 return try await self.answer(request, key: key)
             }
@@ -321,7 +304,7 @@ package final class WorkerExecution: Sendable {
         guard self.state.withLock({ $0.undo != nil }) else { return true }
         self.attempt.noteActivity()
         guard key.hasPrefix(WorkerFrame.undoPrefix) else { return self.attempt.recordedEnd(of: key) != nil }
-        self.attempt.state.withLock { $0.replay.awaitsUndo = false }
+        self.attempt.beginUndo()
         self.state.withLock { $0.undo?.removeAll { WorkerFrame.undoPrefix + $0 == key } }
         return true
     }
@@ -330,16 +313,9 @@ package final class WorkerExecution: Sendable {
     private func cancel(_ key: String) async {
         let task = self.state.withLock { $0.open[key] }?.task
         let attempt = self.attempt
-        let (start, isSafe, isReceive) = attempt.state.withLock { state in
-            let start = state.history.steps[key]?.start
-            // A signal that was given back still has its position.
-            let isHarmless =
-                state.replay.order?.isExact == true && state.replay.check?.isChanged == false && start?.kind == .signal
-            let isSafe = state.replay.stall == nil && (isHarmless || state.replay.check?.timeout(for: start) == nil)
-            return (start, isSafe, state.waits.receives[key] != nil)
-        }
+        let (start, isSafe, isReceive) = attempt.stepToCancel(at: key)
         guard task != nil || isReceive else { return }
-        attempt.noteCancel(of: key)
+        attempt.factSources.withLock { $0.noteCancel(of: key) }
         let cancel: @Sendable () async -> Void = {
             task?.cancel()
             // The signal is back in the queue before the function's next step.
@@ -351,7 +327,7 @@ package final class WorkerExecution: Sendable {
         attempt.service.engine.tasks.spawn {
             guard let outcome = try? await attempt.awaitReplay(before: start) as RunStall?? else { return }
             if let stall = outcome { return attempt.note(stall) }
-            if attempt.state.withLock({ $0.replay.stall == nil }) { await cancel() }
+            if !attempt.isStalled { await cancel() }
         }
     }
 
@@ -380,7 +356,7 @@ package final class WorkerExecution: Sendable {
                 self.contract.recordsSteps == false ? nil : Secrets.redactor.redact($0)
             }
         }
-        if frame.parks == true { self.attempt.change { $0.waits.parkingKeys.insert(key) } }
+        if frame.parks == true { self.attempt.allowParking(inside: key) }
         let (frames, continuation) = AsyncStream.makeStream(of: StepFrame.self)
         if let end {
             self.note(clock: end.clock)
@@ -494,7 +470,7 @@ package final class WorkerExecution: Sendable {
             var frame: NodeFrame.Answer?
             do { frame = try await answer() } catch {
                 self.attempt.abandon(ifMeshFailed: error)
-                guard !self.attempt.state.withLock({ $0.isOver }) else { return }
+                guard !self.attempt.isClosed else { return }
                 frame = NodeFrame.Answer(StepEnd(key: key, error: AgentError(wrapping: error)))
                 if order != nil, frame != nil { await self.recordRefusal(error, of: key) }
             }

@@ -26,7 +26,7 @@ struct LentWorkspace {
             throw AgentError(
                 .unsupported, problem, hint: "upgrade the worker's SDK, or remove 'workspace: true' from the tool")
         }
-        guard self.attempt.state.withLock({ $0.lentKeys.isEmpty }) else { return }
+        guard self.attempt.calls.withLock({ $0.lentKeys.isEmpty }) else { return }
         await self.attempt.warn(problem + ", and no chat has used it through an agent's tools")
     }
 
@@ -47,7 +47,7 @@ struct LentWorkspace {
     func keep(_ writes: [String: FileWrite]) async throws {
         try WorkPath.check(tablePaths: writes.keys)
         try await self.attempt.refreshOrAbandon()
-        let inputs = self.attempt.state.withLock { $0.workspace }?.inputs ?? []
+        let inputs = self.attempt.workspace?.inputs ?? []
         let state = try await Workspace.State(of: self.attempt, inputs: inputs)
         let (draft, start) = try await state.draft(using: self.attempt.actors)
         let before = draft.base
@@ -56,7 +56,7 @@ struct LentWorkspace {
         let packs = after.packs.union(start.map { $0.packs.union(before.packs) } ?? []).subtracting(state.held)
         let change = WorkspaceChange(
             start: start?.snapshot, before: before.snapshot, after: after.snapshot, packs: packs.sorted())
-        self.attempt.state.withLock { $0.lastChange = change }
+        self.attempt.ownFiles.withLock { $0.keep(forParent: change) }
     }
 }
 

@@ -28,7 +28,7 @@ struct SecretLosses {
         self.init(by: writes, for: attempt.toolsRedactors)
         guard !self.suspects.isEmpty, !attempt.service.settings.isEphemeral, attempt.interceptor == nil else { return }
         let first = try await Workspace.State(of: attempt, inputs: [])
-        let latest = attempt.state.withLock { $0.workspace }?.state.withLock { $0.snapshot } ?? first.snapshot
+        let latest = attempt.workspace?.state.withLock { $0.snapshot } ?? first.snapshot
         let start = RecordedFiles(of: attempt.history).snapshot(before: 0) ?? first.start
         for snapshot in [start, latest].compactMap(\.self) {
             guard let files = try await attempt.actors.manifest(ifStored: snapshot) else { continue }

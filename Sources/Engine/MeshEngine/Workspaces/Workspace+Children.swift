@@ -59,7 +59,7 @@ extension SnapshotDraft {
 extension Workspace {
     /// Lets a child share the workspace, if its parent has lent it for this step.
     static func share(with child: inout RunRequest, of attempt: Attempt, at key: String) throws {
-        guard let snapshot = attempt.state.withLock({ $0.workspace })?.lent.withLock({ $0[key] }) else { return }
+        guard let snapshot = attempt.workspace?.lent.withLock({ $0[key] }) else { return }
         let permissions = attempt.service.permissions
         guard permissions.namespace(of: child.agent) == permissions.namespace(of: attempt.agent) else {
             throw AgentError(

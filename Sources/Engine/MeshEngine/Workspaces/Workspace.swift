@@ -61,14 +61,11 @@ package struct Workspace: Sendable {
         guard let attempt = run.host.node as? Attempt else { return nil }
         self.attempt = attempt
         self.mediaType = mediaType
-        if let shared = attempt.state.withLock({ $0.workspace }) {
+        if let shared = attempt.workspace {
             self.shared = shared
         } else {
             let new = Shared(try await State(of: attempt, inputs: inputs), inputs: inputs)
-            self.shared = attempt.state.withLock { state in
-                state.workspace = state.workspace ?? new
-                return state.workspace ?? new
-            }
+            self.shared = attempt.ownFiles.withLock { $0.open(new) }
         }
     }
 
@@ -117,7 +114,7 @@ package struct Workspace: Sendable {
     /// Takes the step with this key, after any other that uses the files has been recorded.
     func inTurn<Value>(_ key: String, _ step: () async throws -> Value) async throws -> Value {
         // A step that a retry has copied in case it is needed may still be executed anew.
-        let known = self.attempt.state.withLock { $0.history.steps[key] }
+        let known = self.attempt.recordedStep(at: key)
         guard known?.end == nil || known?.start.copy == .optional else { return try await step() }
         guard let permit = await self.shared.turn.wait(in: "", timeout: .seconds(365 * 86_400)) else {
             try Task.checkCancellation()

@@ -20,9 +20,9 @@ struct WorkspaceHandover {
 
     /// Nil if the session keeps its files. The attempt must have read its whole journal.
     func add(to end: inout RunEnd) async throws -> Exchange.Files? {
-        let (history, shared, notes) = self.attempt.state.withLock { ($0.history, $0.workspace, $0.turn) }
+        let (history, shared, notes) = (self.attempt.history, self.attempt.workspace, SessionRun(self.attempt).notes)
         // A function that has returned leaves its answer in the session, even if the run was stopped meanwhile.
-        var writes = self.attempt.state.withLock { $0.lastWrites }
+        var writes = self.attempt.ownFiles.withLock { $0.lastWrites }
         if end.status != .completed { writes = try await ToolWrites(of: self.attempt).unapplied() }
         var inputs = shared?.inputs ?? []
         // The run was stopped before its function had the files, which its message still names.

@@ -1,0 +1,67 @@
+internal import MeshRuns
+internal import MeshWorkers
+
+/// How far an attempt's function agrees with the journal.
+struct ReplayProgress {
+    /// The steps that a worker must still ask for. Nil if the node executes the function.
+    private(set) var check: ReplayCheck?
+    /// The order of outcomes, if that worker follows the journal's.
+    private(set) var order: OutcomeOrder?
+    private(set) var copied = CopiedSteps()
+    /// How many branches wait for the replay or for the node. The run does not park meanwhile.
+    private(set) var held = 0
+    private(set) var stall: RunStall?
+    /// The keys of the steps that the stall or a dry run has stopped.
+    private(set) var stoppedKeys: [String] = []
+    /// What the worker has said about the steps that the node has asked about, by their keys.
+    private(set) var descriptions: [String: WorkerFrame.Description] = [:]
+    /// The function is replayed to undo its steps, and has not begun with that.
+    private(set) var awaitsUndo = false
+
+    /// A worker begins the function. An undo replays only as far as its steps.
+    mutating func begin(_ check: ReplayCheck, isForUndo: Bool) {
+        self.check = check
+        self.awaitsUndo = isForUndo
+        if isForUndo { self.skip(prefix: "") }
+    }
+
+    mutating func follow(_ order: OutcomeOrder) { self.order = order }
+    mutating func beginUndo() { self.awaitsUndo = false }
+    mutating func noteReadOfID() { self.copied.hasReadID = true }
+    mutating func note(_ description: WorkerFrame.Description, of key: String) { self.descriptions[key] = description }
+
+    mutating func match(_ step: RunHistory.Step) { self.check?.match(step) }
+    mutating func peek(at step: RunHistory.Step?) { self.check?.peek(at: step) }
+    mutating func skip(prefix: String) { self.check?.skip(prefix: prefix) }
+    mutating func forget(_ keys: [String]) { self.check?.forget(keys) }
+    mutating func noteNewStep() { self.check?.noteNewStep() }
+    mutating func noteProgress() { self.check?.noteProgress() }
+
+    /// The stall for a step that has swapped its input with another. Only an exact order can show that.
+    mutating func checkForSwap(_ start: StepStart, in history: RunHistory) -> RunStall? {
+        guard self.order?.isExact == true else { return nil }
+        return self.check?.swaps.stall(at: start, known: history.steps[start.key]?.start)
+    }
+
+    mutating func hold() { self.held += 1 }
+
+    mutating func release() {
+        assert(self.held > 0, "a replay was released more often than it was held")
+        self.held -= 1
+    }
+
+    /// The first reason holds.
+    mutating func note(_ stall: RunStall) {
+        self.stall = self.stall ?? stall
+        if let key = stall.request { self.stop(key) }
+    }
+
+    mutating func stop(_ key: String) { self.stoppedKeys.append(key) }
+
+    /// Whether a cancel of the step may take effect before the replay has shown that the code fits the journal.
+    func allowsCancel(of start: StepStart?) -> Bool {
+        // A signal that was given back still has its position.
+        let isHarmless = self.order?.isExact == true && self.check?.isChanged == false && start?.kind == .signal
+        return self.stall == nil && (isHarmless || self.check?.timeout(for: start) == nil)
+    }
+}
