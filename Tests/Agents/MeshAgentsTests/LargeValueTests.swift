@@ -68,7 +68,7 @@ struct LargeValueTests {
             let changes = try await attempt.prepareFiles([
                 "note": FileWrite(data: data), "large": FileWrite(data: Data(Self.large.utf8)),
             ])
-            attempt.change { $0.files = changes }
+            attempt.keep(changes)
             run.remember(ChatMessage(.user, run.input.text))
             guard run.input != "fail" else { throw AgentError("failed", "as asked") }
             return .null
