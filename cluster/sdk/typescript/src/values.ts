@@ -1,6 +1,11 @@
 // What passes between callers and agents is JSON. A value that JSON would change is refused.
 
+import { currentRun } from "./client/keys.ts";
 import { type ErrorCode, type MeshError, sdkError } from "./errors.ts";
+
+export type Values = Record<string, unknown>;
+/** The keys that lead to a part of a value. */
+export type Path = (string | number)[];
 
 export const DEPTH_MAX = 200;
 const FIXES = new Map([
@@ -18,6 +23,10 @@ export function isPlainObject(value: unknown): value is Record<string, unknown> 
   // This admits the objects of another realm, as in a frame or a test runner.
   return Object.getPrototypeOf(prototype) === null && prototype.constructor?.name === "Object";
 }
+
+/** Whether it is a list without a class or fields of its own, unlike the rows of a query with their `count`. */
+export const isPlainList = (value: unknown): value is unknown[] =>
+  Array.isArray(value) && value.constructor?.name === "Array" && Object.values(value).length <= value.length;
 
 /** Whether every language reads the number's JSON as the same number. From 1e21 on, it is written as a float. */
 export function isExactNumber(value: number): boolean {
@@ -55,13 +64,15 @@ function problemOf(value: unknown): [problem: string, fix: string] {
  * A property that is `undefined` counts as absent, and so does the whole value.
  */
 export function checkJson(value: unknown, what: string, code: ErrorCode = "invalid_input"): void {
-  const path: (string | number)[] = [];
+  const path: Path = [];
   const visit = (part: unknown): void => {
     if (part === null || typeof part === "boolean") return;
     if (typeof part === "string" ? part.isWellFormed() : typeof part === "number" && isExactNumber(part)) return;
     const isList = Array.isArray(part);
     if (path.length > DEPTH_MAX || !(isList || isPlainObject(part))) throw refusal(part, path, what, code);
     if (isList) {
+      // A journal may have a call with the items of such a list, and its replay must send them again.
+      if (!isPlainList(part) && !currentRun.find?.()?.isReplayable) throw refusal(part, path, what, code);
       for (let index = 0; index < part.length; index++) enter(index, part[index]);
       return;
     }
@@ -108,3 +119,14 @@ export function exact<T>(value: T, what: string, code: ErrorCode = "invalid_outp
   if (typeof value === "object" && value !== null) for (const item of Object.values(value)) exact(item, what, code);
   return value;
 }
+
+/** The result of `action`, or `otherwise` if it throws. */
+export function attempt<T>(action: () => T, otherwise: T): T {
+  try {
+    return action();
+  } catch {
+    return otherwise;
+  }
+}
+
+export const isJson = (value: unknown): boolean => attempt(() => checkJson(value, "") === undefined, false);

@@ -52,12 +52,18 @@ const accountWith = (options: ActorOptions = {}) =>
   });
 const account = accountWith();
 
-function activate(definition: object = account, stored: object = {}, newer: string[] = []) {
+function activate(definition: object = account, stored: object = {}, newer: string[] = [], compatible = newer) {
   const [frames, logged] = [[] as Frame[], [] as string[]];
   const send = (frame: Frame) => void frames.push(JSON.parse(JSON.stringify(frame)));
   const log = (line: string) => void logged.push(line);
   const link = { isDraining: false, send, log, flush() {}, backlog: () => undefined };
-  const frame = { id: 7, actor: "accounts", path: "/accounts/a%2F%C3%A9", newer_versions: newer };
+  const frame = {
+    id: 7,
+    actor: "accounts",
+    path: "/accounts/a%2F%C3%A9",
+    newer_versions: newer,
+    compatible_versions: compatible,
+  };
   const activation = new Activation(link, frame, definition as ActorDefinition, () => {});
   let state: object | undefined = stored;
   const deliver = (message: object) => {
@@ -95,6 +101,7 @@ test("the contract lists the public methods, and closes their arguments", () => 
       name: "accounts",
       path: "/accounts/{user}",
       version: "2",
+      migrates: false,
       timeout_ms: 500,
       retry: { attempts: 4, first_ms: 20, factor: 2 },
       watchable: true,
@@ -119,6 +126,7 @@ test("a wrong definition is refused where it stands", () => {
     [{ methods: { "a-b": methods.get } }, /cannot have a method 'a-b'/],
     [{ methods: { tick: method({ private: true, run() {} }) } }, /that is not private/],
     [{ migrate: () => ({}) }, /needs a `version`/],
+    [{ safeRollback: true }, /`safeRollback` .* needs a `version`/],
     [{ timeout: 5 }, /no option 'timeout'/],
     [{ timeoutMs: 86_400_001 }, /at most a day/],
   ];
@@ -321,16 +329,24 @@ test("data that does not fit after a rollback names the version that has stored 
   assert.match(message, /^the data that the newer version 2 has stored does not fit .*deploy that version again/);
 });
 
-test("changing the state of a newer version is logged once for each type", async () => {
+test("a state that a newer version has migrated runs no code, and is logged once for each type", async () => {
   const first = accountWith({ version: "1" });
-  const logOf = async ($version: string, amount: number) => {
-    const { call, logged } = activate(first, { balance: 1, tags: [], $version }, ["2"]);
-    await call("credit", { amount });
-    return logged.join();
-  };
-  assert.deepEqual([await logOf("1", 1), await logOf("2", 0)], ["", ""]);
-  assert.match(await logOf("2", 1), /has changed a state that its newer version 2 has stored/);
-  assert.equal(await logOf("2", 1), "");
+  const { call, look, logged } = activate(first, { cents: 100, $version: "2" }, ["2"], []);
+  for (const { answer, set } of [
+    await call("credit", { amount: 5 }),
+    await call("added"),
+    await look(assert.fail as never),
+  ]) {
+    assert.deepEqual([answer.error.code, answer.error.final, set], ["newer_state", undefined, undefined]);
+    assert.match(answer.error.message, /stored by the newer version 2, .*this code \(version 1\)/);
+    assert.match(answer.error.hint, /^deploy version 2 again/);
+  }
+  assert.equal(logged.length, 1);
+  const own = await activate(first, { balance: 1, $version: "1" }, ["2"], []).call("credit", { amount: 1 });
+  assert.equal(own.answer.reply, 2);
+  const { hello } = serviceOf([accountWith({ version: "2", migrate: (stored) => stored, safeRollback: true })], {});
+  const [contract] = hello.actors as Frame[];
+  assert.deepEqual([contract?.migrates, contract?.safe_rollback], [true, true]);
 });
 
 test("an unchanged field keeps what other code has stored in it, and gains its defaults", async () => {

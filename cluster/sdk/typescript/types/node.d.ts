@@ -262,6 +262,8 @@ declare module "node:process" {
 
 declare module "node:util" {
   export function format(...values: unknown[]): string;
+  export function inspect(value: unknown, options?: { depth?: number }): string;
+  export function isDeepStrictEqual(one: unknown, other: unknown): boolean;
 }
 
 declare module "node:timers" {

@@ -3,17 +3,17 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { setImmediate } from "node:timers";
 import { currentTurn } from "../client/keys.ts";
-import { isFromSdk, MeshError, type WireError } from "../errors.ts";
+import { isFromSdk, MeshError, sdkError, type WireError } from "../errors.ts";
 import { encode, isPlainObject } from "../values.ts";
 import { DerivedKeys } from "../worker/derived-keys.ts";
 import { within } from "../worker/execution.ts";
 import type { Fields, Link } from "../worker/frames.ts";
 import { describeError } from "../worker/records.ts";
-import { parse } from "../worker/schema.ts";
 import { noteMethod } from "./blocking.ts";
 import type { ActorDefinition } from "./definition.ts";
 import { InvalidPath } from "./paths.ts";
-import { type Draft, StoredState } from "./state.ts";
+import { isLateWrite, LATE_WRITE_FIX, seal } from "./seal.ts";
+import { StoredState } from "./state.ts";
 import { ActorContext, type Envelope, type Turn } from "./turn.ts";
 
 export interface ActivateFrame {
@@ -21,6 +21,8 @@ export interface ActivateFrame {
   actor: string;
   path: string;
   newer_versions?: string[];
+  /** Those of the newer versions whose states this code may use. */
+  compatible_versions?: string[];
 }
 
 interface TurnFrame {
@@ -46,6 +48,9 @@ currentTurn.find = () => {
   return turn?.hasReturned ? undefined : turn;
 };
 
+/** The types of actors that have logged that a state is too new for them. */
+const outdated = new WeakSet<ActorDefinition>();
+
 /** Carries an error that is final. */
 class Refusal extends Error {}
 
@@ -55,6 +60,7 @@ export class Activation {
   readonly #path: string;
   readonly #definition: ActorDefinition;
   readonly #state: StoredState;
+  readonly #compatibleVersions: readonly string[];
   readonly #onEnd: () => void;
   /** The turns that have not begun. */
   readonly #queue: TurnFrame[] = [];
@@ -68,7 +74,8 @@ export class Activation {
 
   constructor(link: Link, frame: ActivateFrame, definition: ActorDefinition, onEnd: () => void) {
     [this.#link, this.#id, this.#path, this.#definition, this.#onEnd] = [link, frame.id, frame.path, definition, onEnd];
-    this.#state = new StoredState(definition, frame.path, frame.newer_versions ?? [], link);
+    this.#state = new StoredState(definition, frame.path, frame.newer_versions ?? []);
+    this.#compatibleVersions = frame.compatible_versions ?? [];
   }
 
   receive(frame: { type: string }): void {
@@ -130,26 +137,43 @@ export class Activation {
       fields = await running.run(turn, () => this.#handle(turn));
     } catch (error) {
       this.#hasFaulted = !(error instanceof Refusal);
-      if (this.#hasFaulted && !this.#isStopped) {
-        this.#link.log(
-          `a turn of ${path} failed: ${(error instanceof Error && error.stack) || describeError(error).message}`,
-        );
-      }
+      if (this.#hasFaulted && !this.#isStopped) this.#log(error);
       fields = { answer: { id: message.id, error: described(error) } };
     }
     [turn.hasReturned, this.#controller] = [true, undefined];
     if (!this.#isStopped) this.#link.send({ type: "answer", id: this.#id, ...fields });
   }
 
+  #log(fault: unknown): void {
+    const isNewer = fault instanceof MeshError && fault.code === "newer_state";
+    if (isNewer && outdated.has(this.#definition)) return;
+    if (isNewer) outdated.add(this.#definition);
+    const text = (!isNewer && fault instanceof Error && fault.stack) || describeError(fault).message;
+    this.#link.log(`a turn of ${this.#path} failed: ${text}${isLateWrite(fault) ? `\n${LATE_WRITE_FIX}` : ""}`);
+  }
+
+  /** Old code would miss what a migration has moved, and the newer code would miss its writes. The node holds the message. */
+  #checkVersion(): void {
+    const newer = this.#state.newerVersion;
+    if (newer === undefined || this.#compatibleVersions.includes(newer)) return;
+    const { version } = this.#definition;
+    const code = version === undefined ? "this code" : `this code (version ${version})`;
+    const message = `the state of ${this.#path} was stored by the newer version ${newer}, whose migration ${code} does not know`;
+    const hint = `deploy version ${newer} again, or deploy this code as a new version with a migrate that converts the state back`;
+    throw sdkError("newer_state", message, { hint });
+  }
+
   /** Returns the fields of the `answer` frame. */
   async #handle(turn: Turn): Promise<Fields> {
     const { id, kind, callback } = turn.message;
     if ((kind === "reply" || kind === "failure") && !callback) return { answer: { id } };
+    this.#checkVersion();
     const { name, handler, args } = await this.#resolve(turn.message);
     const draft = await this.#state.open();
     const context = new ActorContext(turn, draft.state);
     const what = `${name} of ${turn.path}`;
     let result: unknown;
+    let state: unknown;
     if (this.#isStopped) throw turn.controller.signal.reason;
     const noteEnd = noteMethod(what);
     try {
@@ -160,15 +184,18 @@ export class Activation {
       const isRefusal = cause instanceof MeshError && (!isFromSdk(cause) || cause === context.error);
       throw isRefusal ? new Refusal("", { cause }) : cause;
     } finally {
+      state = context.state;
       turn.hasReturned = true;
       noteEnd();
+      seal(state);
     }
-    if (handler.options.readonly) checkUnchanged(turn, draft, context.state, what);
+    if (handler.options.readonly) checkUnchanged(turn, await draft.differsFrom(state), what);
     const [unsent] = turn.unsent;
     if (unsent) throw new TypeError(`${what} has made the call ${unsent}, but never sent it; pass it to ctx.send`);
-    const output = await parse(handler.options.output, result, `the reply of ${what}`, "invalid_output");
+    const schema = this.#definition.outputs.get(name);
+    const output = schema ? await schema.write(result, `the reply of ${what}`) : result;
     const reply = JSON.parse(encode(output, `the reply of ${what}`, "invalid_output"));
-    const changes = handler.options.readonly ? draft.commitMigration() : await draft.commit(context.state);
+    const changes = await (handler.options.readonly ? draft.commitRead() : draft.commit(state));
     const answer: Fields = { id, reply };
     if (turn.send.length > 0) answer.send = turn.send;
     if (turn.start.length > 0) answer.start = turn.start;
@@ -200,12 +227,12 @@ export class Activation {
 }
 
 /** Refuses the turn of a read-only method that has done more than read. */
-function checkUnchanged({ send, start, timers }: Turn, draft: Draft, state: unknown, what: string): void {
+function checkUnchanged({ send, start, timers }: Turn, hasChangedState: boolean, what: string): void {
   let deed: string;
   if (send.length > 0) deed = "sent a message";
   else if (start.length > 0) deed = "started a run";
   else if (timers.size > 0) deed = "set or canceled a timer";
-  else if (draft.differsFrom(state)) deed = "changed the state";
+  else if (hasChangedState) deed = "changed the state";
   else return;
   const hint = "remove `readonly: true`, or move the change to another method";
   throw new Refusal("", { cause: new MeshError("read_only", `${what} is read-only, but has ${deed}`, { hint }) });
@@ -223,5 +250,6 @@ function described(thrown: unknown): WireError & { final?: true } {
   } catch (problem) {
     details = { dropped: describeError(problem).message };
   }
+  if (isLateWrite(error)) fields.hint = LATE_WRITE_FIX;
   return { ...fields, details, ...(thrown instanceof Refusal && { final: true }) };
 }

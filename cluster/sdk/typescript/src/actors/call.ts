@@ -1,7 +1,8 @@
 // A call of an actor's method, as a value.
 
 import { currentRun, currentTurn } from "../client/keys.ts";
-import { encode, isPlainObject } from "../values.ts";
+import { writeInput } from "../round-trip/write.ts";
+import { isPlainObject } from "../values.ts";
 import type { Schema } from "../worker/schema.ts";
 import { canonicalPath } from "./paths.ts";
 
@@ -9,7 +10,8 @@ import { canonicalPath } from "./paths.ts";
 export interface Callee {
   readonly name: string;
   readonly isPrivate: boolean;
-  /** The caller checks the reply against it, if the actor's code is elsewhere. */
+  readonly input: { readonly schema: Schema };
+  /** The caller parses the reply with it, if the actor's code is elsewhere or the reply is no JSON. */
   readonly reply?: Schema | undefined;
 }
 
@@ -27,7 +29,7 @@ export class Call<Reply = unknown> {
   constructor(path: string, method: Callee | undefined, args: unknown) {
     [this.path, this.method] = [path, method];
     if (method && !isPlainObject(args)) throw new TypeError(`${this} takes its arguments by name, in one object`);
-    this.json = encode(args, `the input of ${this}`);
+    this.json = writeInput(args, method?.input.schema, `the input of ${this}`);
     currentTurn.find?.()?.unsent.add(this);
     currentRun.find?.()?.unsent.add(this);
   }

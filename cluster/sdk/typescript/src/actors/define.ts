@@ -1,7 +1,7 @@
 // The definition of an actor. It imports no code from Node, so a browser may load one to call it with types.
 
 import { checkOptions } from "../worker/options.ts";
-import type { Accepted, Parsed, Schema } from "../worker/schema.ts";
+import type { Given, Parsed, Schema } from "../worker/schema.ts";
 import { ActorDefinition, type ActorOptions } from "./definition.ts";
 import type { ActorContext } from "./turn.ts";
 import type { Actor, ArgsOf, MethodTypes, StateOf } from "./types.ts";
@@ -25,7 +25,7 @@ type Sent<T> = T extends void ? null : T;
 /** With a schema the reply is not inferred, since that would widen the literals of an enum to `string`. */
 type Body<Args, Context, O, R> = [O] extends [undefined]
   ? (args: Args, ctx: Context) => R
-  : (args: Args, ctx: Context) => Accepted<O> | Promise<Accepted<O>>;
+  : (args: Args, ctx: Context) => Given<O> | Promise<Given<O>>;
 
 /**
  * Defines a method of an actor. Its state, messages, timers and runs commit together when `run` returns.

@@ -1,8 +1,9 @@
 // The options of an actor, and what a worker knows of it.
 
+import { OutputSchema } from "../round-trip/write.ts";
 import { isPlainObject } from "../values.ts";
 import { checkOptions, count, duration, text } from "../worker/options.ts";
-import { jsonSchemaOf, type Schema } from "../worker/schema.ts";
+import { enforced, type Schema } from "../worker/schema.ts";
 import { ActorInterface, type Signature } from "./interface.ts";
 
 type Stored = Record<string, unknown>;
@@ -27,6 +28,8 @@ export interface ActorOptions {
   version?: string;
   /** Converts the stored keys of an older version, in the first turn on this code. Keys that it drops are deleted. */
   migrate?: (stored: Stored, fromVersion: string | undefined) => Stored | Promise<Stored>;
+  /** Whether the version before this one may go on with the states that `migrate` has made. Otherwise its messages wait. */
+  safeRollback?: boolean;
   /** A turn that takes longer is a fault, and its `ctx.signal` aborts. The default is 30,000, and the limit is a day. */
   timeoutMs?: number;
   /** The number of tries, or a policy. */
@@ -43,19 +46,19 @@ interface Handler {
   readonly options: Signature & { private?: boolean; readonly?: boolean };
 }
 
-const OPTIONS = "path state methods name description version migrate timeoutMs retry watchable mailboxLimit";
+const OPTIONS =
+  "path state methods name description version migrate safeRollback timeoutMs retry watchable mailboxLimit";
 const DAY_MS = 86_400_000;
 
 export class ActorDefinition extends ActorInterface {
-  readonly version: string | undefined;
-  readonly migrate: ActorOptions["migrate"];
   readonly handlers: ReadonlyMap<string, Handler>;
+  readonly outputs = new Map<string, OutputSchema>();
   /** Its element of `hello`. */
   readonly contract: Record<string, unknown>;
 
   constructor(options: ActorOptions & { path: string; state?: Schema | undefined; methods: object }) {
     checkOptions(options, OPTIONS, "an actor");
-    const { path, state, methods, version, migrate, timeoutMs } = options;
+    const { path, state, methods, version, migrate, safeRollback, timeoutMs } = options;
     super(path, state, options.name);
     const what = `the actor ${path}`;
     if (!/^[\w-]+(\.[\w-]+)*$/.test(this.name)) {
@@ -66,13 +69,21 @@ export class ActorDefinition extends ActorInterface {
     if (migrate !== undefined && (typeof migrate !== "function" || version === undefined)) {
       throw new TypeError(`\`migrate\` of ${what} is a function, and needs a \`version\``);
     }
+    if (safeRollback !== undefined && (typeof safeRollback !== "boolean" || version === undefined)) {
+      throw new TypeError(`\`safeRollback\` of ${what} is true or false, and needs a \`version\``);
+    }
     if (timeoutMs !== undefined && timeoutMs > DAY_MS) throw new RangeError(`timeoutMs of ${what} is at most a day`);
     this.version = version === undefined ? undefined : text(version, "a version");
     this.migrate = migrate;
     this.handlers = new Map(Object.entries(isPlainObject(methods) ? methods : {}) as [string, Handler][]);
     for (const [name, handler] of this.handlers) {
       if (!handler?.options) throw new TypeError(`write the method ${name} of ${what} as method({ input, run })`);
-      this.declare(name, handler.options, { isPrivate: Boolean(handler.options.private) });
+      const { output } = handler.options;
+      if (output) this.outputs.set(name, new OutputSchema(output, `the output of ${name} of ${path}`));
+      this.declare(name, handler.options, {
+        isPrivate: Boolean(handler.options.private),
+        reply: this.outputs.get(name)?.reader,
+      });
     }
     const offered = [...this.methods.values()].filter((each) => !each.isPrivate);
     if (offered.length === 0) throw new TypeError(`${what} needs a method in \`methods\` that is not private`);
@@ -81,20 +92,21 @@ export class ActorDefinition extends ActorInterface {
       path,
       description: options.description,
       version,
+      migrates: migrate !== undefined,
+      safe_rollback: safeRollback || undefined,
       mailbox_limit: count(options.mailboxLimit, "mailboxLimit"),
       timeout_ms: duration(timeoutMs, "timeoutMs"),
       retry: retryFields(options.retry),
       watchable: options.watchable,
-      state_schema: state && this.state.json,
-      methods: offered.map(({ name, description, parameters }) => {
-        const { output, readonly } = (this.handlers.get(name) as Handler).options;
-        const outputSchema = output && jsonSchemaOf(output, "output", `the output of ${name} of ${path}`);
+      state_schema: state && this.state.shape,
+      methods: offered.map(({ name, description, input, parameters }) => {
+        const additionalProperties = input.isOpen || input.shape["x-reads"] ? undefined : false;
         return {
           name,
           description,
-          input_schema: parameters,
-          output_schema: outputSchema,
-          readonly: readonly ? true : undefined,
+          input_schema: enforced(input.schema, parameters, { type: "object", additionalProperties }),
+          output_schema: this.outputs.get(name)?.json,
+          readonly: this.handlers.get(name)?.options.readonly ? true : undefined,
         };
       }),
     };

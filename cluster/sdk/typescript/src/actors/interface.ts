@@ -1,11 +1,13 @@
 // What callers need of a type of actor, whether its code is here or in another language.
 
-import { isPlainObject } from "../values.ts";
+import { sdkError } from "../errors.ts";
+import { exact, isPlainObject, type Values } from "../values.ts";
 import { checkOptions } from "../worker/options.ts";
 import { type JsonSchema, jsonSchemaOf, type Parsed, type Schema } from "../worker/schema.ts";
 import { Call, type Callee } from "./call.ts";
 import { FieldSchema } from "./fields.ts";
 import { Pattern } from "./paths.ts";
+import { RESERVED, StateSchema } from "./state-schema.ts";
 import type { Actor, Address, ArgsOf, StateOf } from "./types.ts";
 
 export interface Signature {
@@ -26,16 +28,19 @@ export class ActorInterface {
   readonly name: string;
   readonly path: string;
   readonly pattern: Pattern;
-  readonly state: FieldSchema;
+  readonly state: StateSchema;
+  /** Only the definition with the code knows them. */
+  version: string | undefined;
+  migrate: ((stored: Values, fromVersion: string | undefined) => Values | Promise<Values>) | undefined;
   readonly methods = new Map<string, Declared>();
 
   constructor(path: string, state: Schema | undefined, name?: string) {
     [this.path, this.pattern] = [path, new Pattern(path)];
     this.name = name ?? this.pattern.name;
-    this.state = new FieldSchema(state ?? { type: "object" }, `the state of ${path}`);
+    this.state = new StateSchema(state ?? { type: "object" }, `the state of ${path}`);
   }
 
-  declare(name: string, signature: Signature, facts: Omit<Callee, "name">): void {
+  declare(name: string, signature: Signature, facts: Omit<Callee, "name" | "input">): void {
     // An object with `then` would be taken for a promise.
     if (!/^[A-Za-z_]\w{0,63}$/.test(name) || name === "then") {
       throw new TypeError(
@@ -50,7 +55,7 @@ export class ActorInterface {
 
   at(...ids: string[]): Address {
     const path = this.pattern.fill(ids);
-    const parseState = (stored: Record<string, unknown>) => this.state.parseStored(stored, `the state of ${path}`);
+    const parseState = (stored: Values, storedBy?: string | null) => this.#watched(path, stored, storedBy);
     return { ...this.calls(path), "~actor": { path, parseState } };
   }
 
@@ -63,6 +68,28 @@ export class ActorInterface {
       return [name, Object.assign(Object.defineProperty(make, "name", { value: name }), tool)];
     });
     return Object.fromEntries(entries);
+  }
+
+  /**
+   * The state for a watcher. Only a turn migrates it, and until then its fields would show their defaults. `storedBy` is
+   * the version that has stored it, which is null for code without one, and undefined if the node does not say.
+   */
+  #watched(path: string, stored: Values, storedBy?: string | null): Promise<Values> {
+    const { state, version } = this;
+    const names = Object.keys(stored).filter((name) => !RESERVED.includes(name));
+    const lacksField = Object.keys(state.json.properties ?? {}).some((name) => !names.includes(name));
+    const hasOtherFields = lacksField && names.some((name) => !state.has(name));
+    const mayBeOther = version !== undefined && storedBy !== version && names.length > 0;
+    if (mayBeOther && (hasOtherFields || (this.migrate && storedBy !== undefined))) {
+      const origin = storedBy ? `another version (${storedBy})` : "another version";
+      const hint = "call any of its methods, which migrates it, or watch its path for the stored keys";
+      throw sdkError("unmigrated_state", `${path} has the state of ${origin}, and this code has version ${version}`, {
+        hint,
+      });
+    }
+    const what = `the state of ${path}`;
+    for (const name of names) if (state.has(name)) exact(stored[name], what, "invalid_state");
+    return state.read(() => structuredClone(Object.fromEntries(names.map((name) => [name, stored[name]]))), what);
   }
 }
 

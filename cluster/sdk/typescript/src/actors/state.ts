@@ -1,18 +1,34 @@
 // An actor's stored keys, and the typed state that a turn makes of them.
 
 import { MeshError, sdkError } from "../errors.ts";
-import { checkJson, encode, exact, isPlainObject } from "../values.ts";
-import { Encoded, type Link } from "../worker/frames.ts";
+import { difference } from "../round-trip/difference.ts";
+import { completed, type Form, mapValues } from "../round-trip/forms.ts";
+import { type Written, write } from "../round-trip/write.ts";
+import { checkJson, encode, exact, isJson, isPlainObject, type Values } from "../values.ts";
+import { Encoded } from "../worker/frames.ts";
+import { violations } from "../worker/json-schema.ts";
 import type { ActorDefinition } from "./definition.ts";
 import { checkSize } from "./limits.ts";
-
-type Values = Record<string, unknown>;
+import { RESERVED, type StateSchema } from "./state-schema.ts";
+import { mark, type Origin, originOf, restore } from "./unknown-keys.ts";
 
 /** The JSON of each field. Texts are small, quick to compare, and safe from a method that fails halfway. */
 type Texts = ReadonlyMap<string, string>;
 /** Other code may have stored a value that JavaScript cannot write, such as an integer beyond 2^53. */
 type Entry = string | { readonly foreign: unknown };
 type Entries = ReadonlyMap<string, Entry>;
+
+/** What the schema makes of a set of stored keys. */
+interface View {
+  /** The stored keys with their defaults. */
+  readonly entries: Entries;
+  /** The state that a method gets, as JSON. */
+  readonly shown: Texts;
+  /** Whether that state is JSON itself. Otherwise each turn reads it anew. */
+  readonly isPlain: boolean;
+  /** What the schema hides inside the fields. */
+  readonly origin: Origin | undefined;
+}
 
 /** The fields of an `answer` frame. */
 interface StateChanges {
@@ -23,136 +39,209 @@ interface StateChanges {
 /** A turn's own copy of the state. */
 export interface Draft {
   state: Values;
-  differsFrom(state: unknown): boolean;
-  /** Stores the state that the method has left. Throws if it is not valid. */
+  differsFrom(state: unknown): Promise<boolean>;
+  /** Stores the state that the method has left. Throws unless the next turn would read an equal one. */
   commit(state: unknown): Promise<StateChanges>;
-  /** Stores only what `migrate` has returned, if it was called. */
-  commitMigration(): StateChanges;
+  /** Stores only what `migrate` has returned, and the defaults that a later turn might draw differently. */
+  commitRead(): Promise<StateChanges>;
 }
 
 const VERSION = "$version";
+const CODE = "invalid_state";
 const NONE: Texts = new Map();
-/** The types of actors that have warned of a change after a rollback. */
-const warned = new WeakSet<ActorDefinition>();
 
 export class StoredState {
   readonly #definition: ActorDefinition;
+  readonly #schema: StateSchema;
   readonly #path: string;
   readonly #what: string;
-  readonly #link: Pick<Link, "log">;
   readonly #newerVersions: readonly unknown[];
-  /** Without the version. */
+  /** Without the reserved keys. */
   #stored: Entries = NONE;
   #version: unknown;
-  /** What the schema makes of the stored keys, if that is known. */
-  #parsed: Texts | undefined;
+  /** That of the stored keys, if it is known. */
+  #view: View | undefined;
 
-  constructor(definition: ActorDefinition, path: string, newerVersions: readonly string[], link: Pick<Link, "log">) {
-    [this.#path, this.#link] = [path, link];
-    [this.#definition, this.#what, this.#newerVersions] = [definition, `the state of ${path}`, newerVersions];
+  constructor(definition: ActorDefinition, path: string, newerVersions: readonly string[]) {
+    [this.#definition, this.#schema, this.#newerVersions] = [definition, definition.state, newerVersions];
+    [this.#path, this.#what] = [path, `the state of ${path}`];
   }
 
-  load({ [VERSION]: version, ...stored }: Values): void {
-    this.#stored = new Map(Object.entries(stored).map(([key, value]) => [key, entryOf(value)]));
-    [this.#version, this.#parsed] = [version, undefined];
+  /** The version that has stored the state, if it is newer than this code. */
+  get newerVersion(): string | undefined {
+    return this.#newerVersions.includes(this.#version) ? String(this.#version) : undefined;
+  }
+
+  load(stored: Values): void {
+    const fields = Object.entries(stored).filter(([key]) => !RESERVED.includes(key));
+    this.#stored = new Map(fields.map(([key, value]) => [key, entryOf(value)]));
+    [this.#version, this.#view] = [stored[VERSION], undefined];
   }
 
   async open(): Promise<Draft> {
-    const [{ state: schema, version: own }, what] = [this.#definition, this.#what];
+    const own = this.#definition.version;
     const isEmpty = this.#stored.size === 0 && this.#version === undefined;
-    const isOlder = own !== undefined && this.#version !== own && !this.#newerVersions.includes(this.#version);
+    const isOlder = own !== undefined && this.#version !== own && this.newerVersion === undefined;
     const version = isOlder ? own : this.#version;
     const base = isOlder && !isEmpty ? await this.#migrated() : this.#stored;
     const isMigrated = base !== this.#stored;
-    const before = this.#parsed ?? (await (isEmpty ? this.#parse(base) : this.#parseStored(base, isMigrated)));
-    if (!isEmpty && !isMigrated) this.#parsed = before;
-    const differsFrom = (state: unknown) => {
-      try {
-        return !isSame(textsOf(state, what), before);
-      } catch {
-        return true;
-      }
+    const view = this.#view ?? (await this.#viewOfStored(base, isMigrated));
+    if (!isEmpty && !isMigrated) this.#view = view;
+    const copy = () => (view.isPlain ? valuesOf(view.shown) : this.#read(view.entries));
+    const state = view.isPlain ? valuesOf(view.shown) : await copy();
+    if (view.origin) mark(state, view.origin);
+    const differsFrom = async (left: unknown) => {
+      if (view.isPlain && isSame(this.#textsOf(left), view.shown)) return false;
+      return difference(await copy(), left) !== undefined;
     };
-    const commit = async (state: unknown) => {
-      const after = textsOf(state, what);
-      schema.checkNames([...after.keys()], what, "invalid_state");
-      if (isEmpty && isSame(after, before)) return {};
-      const next = new Map<string, Entry>(after);
-      // Other code may have stored keys that this does not know. So an unchanged field is written only to add defaults.
-      for (const [key, entry] of base) {
-        const text = after.get(key);
-        if (text === entry) continue;
-        const isUnchanged = text === before.get(key);
-        if (!schema.has(key) || (isUnchanged && !includes(text && JSON.parse(text), copyOf(entry))))
-          next.set(key, entry);
-      }
-      // The check of the new state is also the next turn's parse of it.
-      return this.#store(next, version, isSame(next, base) ? before : await this.#parse(next));
+    const isUnborn = async () => isEmpty && (await this.#schema.isConstant(await copy(), this.#what));
+    const commit = async (left: unknown) => {
+      if (isEmpty && !(await differsFrom(left)) && (await isUnborn())) return {};
+      return this.#store(await this.#write(left, view), version);
     };
-    const commitMigration = () => (isMigrated ? this.#store(base, version, before) : {});
-    return { state: valuesOf(before), differsFrom, commit, commitMigration };
-  }
-
-  /** The result is text, since a library may give every actor the same object as a default. */
-  async #parse(entries: Entries): Promise<Texts> {
-    const schema = this.#definition.state;
-    const state = await schema.parseStored(valuesOf(entries), this.#what);
-    const texts = textsOf(state, this.#what, schema.converts ? NONE : entries);
-    // Equal texts share their memory.
-    for (const [key, entry] of entries) if (texts.get(key) === entry) texts.set(key, entry);
-    return texts;
-  }
-
-  async #parseStored(entries: Entries, isMigrated: boolean): Promise<Texts> {
-    try {
-      return await this.#parse(entries);
-    } catch (cause) {
-      if (!(cause instanceof MeshError)) throw cause;
-      let [source, fix] = ["the stored data", "give the actor a new `version` with a `migrate` that converts it"];
-      if (isMigrated) {
-        [source, fix] = ["what `migrate` made of the stored data", "correct `migrate`"];
-      } else if (this.#newerVersions.includes(this.#version)) {
-        [source, fix] = [`the data that the newer version ${this.#version} has stored`, "deploy that version again"];
-      }
-      const repair = `repair the data with \`meshnode state set ${this.#path} KEY JSON\``;
-      const message = `${source} does not fit the schema: ${cause.message}; ${fix}, or ${repair}`;
-      throw sdkError("invalid_state", message, { details: cause.details });
-    }
+    const commitRead = async () => {
+      const hasDrawn = this.#schema.converts && view.entries !== base && !(await isUnborn());
+      if (hasDrawn) return this.#store(await this.#write(await copy(), view), version, true);
+      return isMigrated ? this.#store(view, version, true, base) : {};
+    };
+    return { state, differsFrom, commit, commitRead };
   }
 
   async #migrated(): Promise<Entries> {
     const { migrate } = this.#definition;
     if (!migrate) return this.#stored;
-    const result = await migrate(exact(valuesOf(this.#stored), this.#what, "invalid_state"), this.#version?.toString());
-    return textsOf(result, `${this.#what} after \`migrate\``);
+    const result = await migrate(exact(valuesOf(this.#stored), this.#what, CODE), this.#version?.toString());
+    const what = `${this.#what} after \`migrate\``;
+    checkJson(checkFields(result, what), what, CODE);
+    return textsOf(result);
   }
 
-  #store(next: Entries, version: unknown, parsed: Texts): StateChanges {
+  #read(entries: Entries, former = entries): Promise<Values> {
+    // A value that JavaScript cannot hold matters only in a field that this code has.
+    const readable = (all: Entries) => () => {
+      const values = valuesOf(all);
+      for (const [key, entry] of all) {
+        if (typeof entry === "string") continue;
+        if (this.#schema.has(key)) exact(entry.foreign, this.#what, CODE);
+        else delete values[key];
+      }
+      return values;
+    };
+    return this.#schema.read(readable(entries), this.#what, readable(former));
+  }
+
+  async #viewOfStored(entries: Entries, isMigrated: boolean): Promise<View> {
+    try {
+      const state = checkFields(await this.#read(entries), this.#what);
+      const [isPlain, known] = [isJson(state), this.#formOf(state)];
+      const shown = textsOf(isPlain ? state : known, entries);
+      const stored = fieldsOf(entries, known);
+      const filled = [...textsOf(completed(stored, known) as Values)].filter(
+        ([key, text]) => text !== entries.get(key),
+      );
+      const whole = filled.length > 0 ? new Map([...entries, ...filled]) : entries;
+      const view = { entries: whole, shown, isPlain, origin: originOf(stored, known) };
+      // Each turn reads such a state from its JSON, which must then give these very defaults.
+      return isPlain || whole === entries ? view : await this.#write(state, view);
+    } catch (cause) {
+      if (!(cause instanceof MeshError)) throw cause;
+      let [source, fix] = ["the stored data", "give the actor a new `version` with a `migrate` that converts it"];
+      if (isMigrated) {
+        [source, fix] = ["what `migrate` made of the stored data", "correct `migrate`"];
+      } else if (this.newerVersion !== undefined) {
+        [source, fix] = [`the data that the newer version ${this.#version} has stored`, "deploy that version again"];
+      }
+      const repair = `repair the data with \`meshnode state set ${this.#path} KEY JSON\``;
+      const message = `${source} does not fit the schema: ${cause.message}; ${fix}, or ${repair}`;
+      throw sdkError(CODE, message, { details: cause.details });
+    }
+  }
+
+  /** The JSON that the schema's best form gives for a state that the schema has read. */
+  #formOf(state: Values): Values {
+    const json = (this.#schema.forms.at(-1) as Form)(state);
+    checkJson(json, this.#what, CODE);
+    return json as Values;
+  }
+
+  /** Undefined unless the state is JSON. */
+  #textsOf(state: unknown): Texts | undefined {
+    return isPlainObject(state) && isJson(state) ? textsOf(state) : undefined;
+  }
+
+  /** The view after a turn that has left this state. */
+  async #write(left: unknown, view: View): Promise<View> {
+    const state = checkFields(left, this.#what);
+    this.#schema.checkNames(Object.keys(state), this.#what, CODE);
+    const texts = view.isPlain && !view.origin ? this.#textsOf(state) : undefined;
+    if (!texts) return await this.#writeSlowly(state, view);
+    // Most states are JSON that the schema reads as it is, and equal texts prove that.
+    const entries = new Map(view.entries);
+    for (const key of view.shown.keys()) if (!texts.has(key)) entries.delete(key);
+    for (const [key, text] of texts) if (text !== view.shown.get(key)) entries.set(key, text);
+    if (isSame(entries, this.#stored) && isSame(texts, view.shown)) return view;
+    const isReadBack = this.#schema.isSettled(state)
+      ? violations(this.#schema.json, state).length === 0
+      : isSame(this.#textsOf(await this.#read(entries, view.entries).catch(() => {})), texts);
+    return isReadBack ? { ...view, entries, shown: texts } : await this.#writeSlowly(state, view);
+  }
+
+  async #writeSlowly(state: Values, view: View): Promise<View> {
+    const read = (json: unknown) => this.#read(textsOf(json as Values), view.entries);
+    // A field that has not changed keeps its JSON, since a transform may have no way back.
+    const keepingStored = (form: Form) => (value: unknown) =>
+      mapValues(form(value) as Values, (field, key) => {
+        const [entry, seen] = [view.entries.get(key), view.isPlain ? (value as Values)[key] : field];
+        const isUnchanged = entry !== undefined && isJson(seen) && JSON.stringify(seen) === view.shown.get(key);
+        return isUnchanged ? copyOf(entry) : field;
+      });
+    const forms = this.#schema.forms.map(keepingStored);
+    const written = await write(state, forms, read, this.#what, CODE);
+    const entries = await this.#withUnknownKeys(written, state, view);
+    const isPlain = isJson(written.back);
+    const back = written.back as Values;
+    const known = isPlain && !view.origin ? back : this.#formOf(back);
+    const origin = view.origin && originOf(fieldsOf(entries, known), known);
+    return { entries, shown: textsOf(isPlain ? back : known, entries), isPlain, origin };
+  }
+
+  /** Adds the keys that the schema has hidden. A key that changes what it reads is a field's former name, and goes. */
+  async #withUnknownKeys({ json, back }: Written, state: Values, view: View): Promise<Entries> {
+    const outer = [...view.entries].filter(([key]) => !view.shown.has(key) && (json as Values)[key] === undefined);
+    if (outer.length === 0 && !view.origin) return textsOf(json as Values);
+    const entriesWith = (keeps: (key: string) => boolean): Entries => {
+      const whole = view.origin ? restore(json, state, view.origin, keeps, this.#what) : json;
+      return new Map([...textsOf(whole as Values), ...outer.filter(([key]) => keeps(key))]);
+    };
+    const isRead = async (entries: Entries) => !!difference(back, await this.#read(entries, view.entries));
+    const names = new Set<string>();
+    const all = entriesWith((key) => !!names.add(key));
+    if (!(await isRead(all))) return all;
+    const kept = new Set<string>();
+    for (const name of names) if (!(await isRead(entriesWith((key) => key === name || kept.has(key))))) kept.add(name);
+    return entriesWith((key) => kept.has(key));
+  }
+
+  /** The node takes changes from a read only if they name the version. */
+  #store(view: View, version: unknown, isRead = false, next = view.entries): StateChanges {
     const members: string[] = [];
     for (const [key, entry] of next) {
       if (entry === this.#stored.get(key)) continue;
       checkSize(key, `a key of ${this.#what}`, 1024);
       members.push(`${JSON.stringify(key)}:${entry}`);
     }
-    if (version !== this.#version) members.push(`"${VERSION}":${JSON.stringify(version)}`);
     const deleted = [...this.#stored.keys()].filter((key) => !next.has(key));
+    if (version !== this.#version || (isRead && members.length + deleted.length > 0)) {
+      if (version === undefined) deleted.push(VERSION);
+      else members.push(`"${VERSION}":${JSON.stringify(version)}`);
+    }
     const changes: StateChanges = {};
     if (members.length > 0) changes.set = new Encoded(`{${members.join(",")}}`);
     if (deleted.length > 0) changes.delete = deleted;
-    if (changes.set || changes.delete) this.#warnOfRollback();
     // A state without keys is that of a new actor, whose defaults each turn draws again.
     const isEmpty = next.size === 0 && version === undefined;
-    [this.#stored, this.#version, this.#parsed] = [next, version, isEmpty ? undefined : parsed];
+    [this.#stored, this.#version, this.#view] = [next, version, isEmpty ? undefined : view];
     return changes;
-  }
-
-  #warnOfRollback(): void {
-    if (!this.#newerVersions.includes(this.#version) || warned.has(this.#definition)) return;
-    warned.add(this.#definition);
-    this.#link.log(
-      `${this.#definition.path} has changed a state that its newer version ${this.#version} has stored; \`migrate\` ` +
-        "will not run again, so that version sees the change only if it reads the same fields",
-    );
   }
 }
 
@@ -167,32 +256,36 @@ function entryOf(value: unknown): Entry {
 const copyOf = (entry: Entry): unknown =>
   typeof entry === "string" ? JSON.parse(entry) : structuredClone(entry.foreign);
 
-const valuesOf = (entries: Entries): Values =>
-  Object.fromEntries([...entries].map(([key, entry]) => [key, copyOf(entry)]));
-
-function isSame(one: Entries, other: Entries): boolean {
-  for (const [key, entry] of one) if (other.get(key) !== entry) return false;
-  return one.size === other.size;
+function valuesOf(entries: Entries): Values {
+  // An assignment is quicker, but would take this key for the prototype.
+  if (entries.has("__proto__")) return Object.fromEntries([...entries].map(([key, entry]) => [key, copyOf(entry)]));
+  const values: Values = {};
+  for (const [key, entry] of entries) values[key] = copyOf(entry);
+  return values;
 }
 
-/** Whether this JSON data differs from the old only by further keys. */
-function includes(value: unknown, old: unknown): boolean {
-  if (Array.isArray(value) && Array.isArray(old)) {
-    return value.length === old.length && old.every((each, index) => includes(value[index], each));
-  }
-  if (!isPlainObject(value) || !isPlainObject(old)) return value === old;
-  return Object.entries(old).every(([key, each]) => Object.hasOwn(value, key) && includes(value[key], each));
-}
+/** The stored values of the fields that a state has. */
+const fieldsOf = (entries: Entries, state: Values): Values =>
+  valuesOf(new Map([...entries].filter(([key]) => Object.hasOwn(state, key))));
 
-/** Throws unless the state can be stored. A field that has a text in `known` is not checked and encoded again. */
-function textsOf(state: unknown, what: string, known: Entries = NONE): Map<string, string> {
-  if (!isPlainObject(state)) throw sdkError("invalid_state", `${what} must be a plain object`);
-  if (VERSION in state) throw sdkError("invalid_state", `${what} has the key '${VERSION}', which is reserved`);
+/** The texts of fields that are JSON. One that equals a text in `known` shares its memory. */
+function textsOf(fields: Values, known: Entries = NONE): Texts {
   const texts = new Map<string, string>();
-  for (const [key, value] of Object.entries(state)) {
-    const text = known.get(key);
-    if (typeof text !== "string") checkJson({ [key]: value }, what, "invalid_state");
-    if (value !== undefined) texts.set(key, typeof text === "string" ? text : JSON.stringify(value));
+  for (const key of Object.keys(fields)) {
+    const text = JSON.stringify(fields[key]);
+    if (text !== undefined) texts.set(key, known.get(key) === text ? (known.get(key) as string) : text);
   }
   return texts;
+}
+
+function isSame(one: Entries | undefined, other: Entries): boolean {
+  for (const [key, entry] of one ?? []) if (other.get(key) !== entry) return false;
+  return one?.size === other.size;
+}
+
+function checkFields(state: unknown, what: string): Values {
+  if (!isPlainObject(state)) throw sdkError(CODE, `${what} must be a plain object`);
+  const reserved = RESERVED.find((key) => key in state);
+  if (reserved) throw sdkError(CODE, `${what} has the key '${reserved}', which is reserved`);
+  return state;
 }

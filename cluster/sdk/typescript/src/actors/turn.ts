@@ -2,12 +2,14 @@
 
 import type { Agent } from "../agent-type.ts";
 import { fromActor, type MeshError, type WireError } from "../errors.ts";
-import { encode, exact } from "../values.ts";
+import { inputFor } from "../round-trip/agents.ts";
+import { exact } from "../values.ts";
 import { type DerivedKeys, digest } from "../worker/derived-keys.ts";
 import { checkOptions, text } from "../worker/options.ts";
 import { Call, checkCall } from "./call.ts";
 import type { ActorDefinition } from "./definition.ts";
 import { checkName, checkRoom, checkSize, delay, scheduleOf, type TimerOptions } from "./limits.ts";
+import { refuseLateWrite } from "./seal.ts";
 import type { Calls, Methods, Params } from "./types.ts";
 
 /** The `message` of a `turn` frame. */
@@ -53,8 +55,6 @@ export interface SendOptions extends Callbacks {
 
 /** The second argument of a method's `run`. Everything that it does commits with the turn, or not at all. */
 export class ActorContext<State = Record<string, unknown>, Path extends string = string> {
-  /** Change it in place, or assign another. */
-  state: State;
   readonly path: string;
   /** The same when the message is delivered again. */
   readonly messageId: string;
@@ -63,14 +63,26 @@ export class ActorContext<State = Record<string, unknown>, Path extends string =
   /** In an `onError` callback, why the message or the run has failed. */
   readonly error: MeshError | undefined;
   readonly #turn: Turn;
+  #state: State;
 
   /** @internal */
   constructor(turn: Turn, state: State) {
     const { message, path } = turn;
-    [this.#turn, this.state, this.path] = [turn, state, path];
+    [this.#turn, this.#state, this.path] = [turn, state, path];
     this.messageId = message.id;
     this.sender = message.sender || undefined;
     this.error = message.kind === "failure" ? fromActor(message.body as WireError) : undefined;
+  }
+
+  /** Change it in place, or assign another. It is read-only once the method has returned. */
+  get state(): State {
+    if (!this.#turn.hasReturned) return this.#state;
+    return new Proxy(this.#state as object, { set: refuseLateWrite, deleteProperty: refuseLateWrite }) as State;
+  }
+
+  set state(state: State) {
+    if (this.#turn.hasReturned) refuseLateWrite();
+    this.#state = state;
   }
 
   /** The values of the placeholders in `path`. */
@@ -128,7 +140,7 @@ export class ActorContext<State = Record<string, unknown>, Path extends string =
     checkRoom(start.length, 256, "runs to start");
     const name = text(typeof agent === "object" ? agent?.name : agent, "the agent or its name");
     const session = options.session === undefined ? undefined : text(options.session, "a session");
-    const copy = JSON.parse(encode(input, `the input for '${name}'`));
+    const copy = JSON.parse(inputFor(agent, name, input));
     start.push({ agent: name, input: copy, session, ...this.#callbacks(options) });
     return digest("actor-run", this.path, this.#turn.runSeed, `${start.length - 1}`);
   }

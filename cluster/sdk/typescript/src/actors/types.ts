@@ -1,6 +1,6 @@
 // The types of an actor as its callers see it. They are apart from the worker, so that a browser may use them.
 
-import type { Accepted, JsonSchema, Parsed, Schema, StandardSchema } from "../worker/schema.ts";
+import type { Given, JsonSchema, Parsed, Schema, StandardSchema } from "../worker/schema.ts";
 import type { Call } from "./call.ts";
 
 /** What the compiler knows of a method. */
@@ -33,7 +33,7 @@ export type StateOf<S> = S extends StandardSchema
     : Record<string, unknown>;
 
 type NoArgs = Record<string, never>;
-export type ArgsOf<I> = I extends Schema ? Accepted<I> : NoArgs;
+export type ArgsOf<I> = I extends Schema ? Given<I> : NoArgs;
 
 /** The arguments may be left out if none is required. */
 type Arguments<Args, Rest extends unknown[]> = NoArgs extends Args ? Optional<Args, Rest> : [args: Args, ...Rest];
@@ -61,7 +61,10 @@ export type ActorClient<M extends Methods, Options> = {
 
 /** The address of one actor. */
 export interface Address<State = unknown> {
-  readonly "~actor": { readonly path: string; parseState(stored: Record<string, unknown>): Promise<State> };
+  readonly "~actor": {
+    readonly path: string;
+    parseState(stored: Record<string, unknown>, storedBy?: string | null): Promise<State>;
+  };
 }
 
 /** A type of actor. Pass it to `serve`, or to `client.actor` and `ctx.actor` for its types. */

@@ -20,6 +20,12 @@ export interface TellOptions extends MessageOptions {
   delayMs?: number;
 }
 
+interface WatchEvent {
+  name: string;
+  state?: Record<string, unknown>;
+  code_version?: string | null;
+}
+
 const CONSUMED_KEYS_MAX = 100;
 const ERASED = "was deleted before it had processed the message";
 const DEADLINE_MS_MAX = 3_600_000;
@@ -43,12 +49,12 @@ export async function* watch<State>(transport: Transport, actor: Address<State>,
   const deadline = new Deadline(`the watch of ${address.path}`, options, Infinity);
   let latest: string | undefined;
   for await (const event of transport.events({ path: routeOf("watch", address.path) }, deadline)) {
-    const { name, state = {} } = event as { name: string; state?: Record<string, unknown> };
+    const { name, state = {}, code_version: storedBy } = event as WatchEvent;
     // A node repeats the state for a new connection, and after a turn that has only read it.
     const text = JSON.stringify(state, (_, part) => (typeof part === "bigint" ? `${part}` : part));
     if (name !== "state" || text === latest) continue;
     latest = text;
-    yield await address.parseState(state);
+    yield await address.parseState(state, storedBy);
   }
 }
 

@@ -4,6 +4,7 @@ import type { Actor, ActorClient, Address, Ids, Methods } from "../actors/types.
 import type { Agent } from "../agent-type.ts";
 import { MeshError, sdkError } from "../errors.ts";
 import type { NodeOptions } from "../nodes.ts";
+import { inputFor } from "../round-trip/agents.ts";
 import { encode } from "../values.ts";
 import { checkOptions } from "../worker/options.ts";
 import { ask, type MessageOptions, type TellOptions, tell, watch } from "./actors.ts";
@@ -144,7 +145,7 @@ export class Client {
     const run = await this.#transport.json<RunInfo>({ ...request, waits: true }, deadline).catch((error) => {
       throw attributed(error, agent, request);
     });
-    return outcome(run) as Output;
+    return (await outcome(run, agent)) as Output;
   }
 
   /**
@@ -184,7 +185,7 @@ export class Client {
     const run = await this.#transport.json<RunInfo>({ ...request, headers }, deadline).catch((error) => {
       throw attributed(error, agent, request);
     });
-    return new Run(this.#transport, run.id);
+    return new Run(this.#transport, run.id, agent);
   }
 
   /**
@@ -334,7 +335,7 @@ export class Client {
   async #runRequest(agent: Named, input: unknown, options: StartOptions): Promise<Request> {
     refuseInTurn(`a client cannot run '${nameOf(agent)}'`);
     const path = `/v1/agents/${segment(nameOf(agent), "an agent's name")}/run`;
-    const fields = [`"input":${encode(input, `the input for '${nameOf(agent)}'`)}`];
+    const fields = [`"input":${inputFor(agent, nameOf(agent), input)}`];
     for (const [name, value] of Object.entries(options)) {
       if (value === undefined || !IN_BODY.has(name)) continue;
       fields.push(`"${name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)}":${encode(value, name)}`);

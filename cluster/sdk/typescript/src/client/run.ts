@@ -1,4 +1,5 @@
 import { fromWire, sdkError } from "../errors.ts";
+import { outputOf, readerOf } from "../round-trip/agents.ts";
 import { encode, exact } from "../values.ts";
 import { checkOptions } from "../worker/options.ts";
 import { ChunkFilter, sequenceError } from "./chunks.ts";
@@ -54,9 +55,12 @@ export class Run<Output = unknown, Chunk = unknown> {
   readonly id: string;
   readonly #transport: Transport;
   readonly #path: string;
+  /** Its definition or its name, if that is known. */
+  readonly #agent: unknown;
 
   /** @internal */
-  constructor(transport: Transport, id: string) {
+  constructor(transport: Transport, id: string, agent?: unknown) {
+    this.#agent = agent;
     this.id = id;
     this.#transport = transport;
     this.#path = pathOf(id);
@@ -65,7 +69,9 @@ export class Run<Output = unknown, Chunk = unknown> {
   /** The run as it is now. With `follow`, the latest run that continues it. */
   async get(options: WaitOptions & { follow?: boolean } = {}): Promise<RunInfo<Output>> {
     const deadline = this.#deadline(options, ["follow"]);
-    return this.#transport.json({ path: this.#path + (options.follow ? "?follow=true" : "") }, deadline);
+    return this.#typed(
+      await this.#transport.json({ path: this.#path + (options.follow ? "?follow=true" : "") }, deadline),
+    );
   }
 
   /** One step with its input and output: `await run.step("chat#0/model#0")`. */
@@ -107,12 +113,15 @@ export class Run<Output = unknown, Chunk = unknown> {
 
   /** Waits until the run has ended or needs input. */
   async wait(options: WaitOptions = {}): Promise<RunInfo<Output>> {
-    return (await settle(this.#transport, this.id, this.#deadline(options, [], Infinity), true)) as RunInfo<Output>;
+    return this.#typed(await settle(this.#transport, this.id, this.#deadline(options, [], Infinity), true));
   }
 
   /** Waits until the run has ended, also while it needs input. Returns its output, or throws its error. */
   async result(options: WaitOptions = {}): Promise<Output> {
-    return outcome(await settle(this.#transport, this.id, this.#deadline(options, [], Infinity), false)) as Output;
+    return outcome(
+      await settle(this.#transport, this.id, this.#deadline(options, [], Infinity), false),
+      this.#agent,
+    ) as Output;
   }
 
   /** The events of the run and its children, until it ends. The stream survives the loss of a node. */
@@ -138,7 +147,7 @@ export class Run<Output = unknown, Chunk = unknown> {
   /** Answers a question. The error's code is `invalid_input` if the answer does not fit, and `conflict` if it is late. */
   async resume(answer: unknown, options: ResumeOptions = {}): Promise<RunInfo<Output>> {
     const deadline = this.#deadline(options, ["question", "by", "comment"]);
-    return (await resume(this.#transport, this.id, answer, options, deadline)) as RunInfo<Output>;
+    return this.#typed(await resume(this.#transport, this.id, answer, options, deadline));
   }
 
   /** Sends a signal, which the run keeps until it receives it. The error's code is `conflict` if the run has ended. */
@@ -169,12 +178,14 @@ export class Run<Output = unknown, Chunk = unknown> {
     for (const [key, each] of Object.entries(settle ?? {})) checkSettlement(key, each);
     const body = encode({ from, accept_changes: acceptChanges, settle, match_by_input: matchByInput }, "the retry");
     const request = { method: "POST", path: `${this.#path}/retry`, body, once: true } as const;
-    return new Run(this.#transport, (await this.#transport.json<RunInfo>(request, deadline)).id);
+    return new Run(this.#transport, (await this.#transport.json<RunInfo>(request, deadline)).id, this.#agent);
   }
 
   /** Cancels the run and its children, and waits until it has ended. */
   async cancel(options: WaitOptions = {}): Promise<RunInfo<Output>> {
-    return this.#transport.json({ method: "POST", path: `${this.#path}/cancel` }, this.#deadline(options));
+    return this.#typed(
+      await this.#transport.json({ method: "POST", path: `${this.#path}/cancel` }, this.#deadline(options)),
+    );
   }
 
   /** Deletes a run that has ended, with its children. */
@@ -182,6 +193,11 @@ export class Run<Output = unknown, Chunk = unknown> {
     await this.#transport.request({ method: "DELETE", path: this.#path }, this.#deadline(options), (done) =>
       done.text(),
     );
+  }
+
+  async #typed(run: RunInfo): Promise<RunInfo<Output>> {
+    const isEncoded = run.status === "completed" && !run.continued_as && readerOf(this.#agent);
+    return (isEncoded ? { ...run, output: await outcome(run, this.#agent) } : run) as RunInfo<Output>;
   }
 
   #deadline(options: WaitOptions, others: string[] = [], defaultMs?: number): Deadline {
@@ -240,8 +256,8 @@ function resume(transport: Transport, id: string, answer: unknown, options: Resu
 }
 
 /** @internal The output of a run that has ended or needs input. Throws its error. */
-export function outcome({ id: run, agent, status, output, error, questions }: RunInfo): unknown {
-  if (status === "completed") return exact(output, `the output of the run ${run}`);
+export function outcome({ id: run, agent, status, output, error, questions }: RunInfo, definition?: unknown): unknown {
+  if (status === "completed") return outputOf(definition, output, `the output of the run ${run}`);
   if (status === "canceled") throw sdkError("canceled", `the run ${run} of '${agent}' was canceled`, { agent, run });
   if (status === "failed")
     throw fromWire(error ?? { code: "mesh_error", message: `the run ${run} has failed` }, { agent, run });

@@ -1,17 +1,18 @@
 // The definition of an agent. It imports nothing from Node, so a browser may load one to call it with types.
 
 import type { Agent } from "../agent-type.ts";
+import { OutputSchema } from "../round-trip/write.ts";
 import type { Context } from "./context.ts";
 import type { AgentOptions } from "./definition.ts";
 import { checkOptions, count, duration, text } from "./options.ts";
-import { type Accepted, jsonSchemaOf, type Parsed, type Schema } from "./schema.ts";
+import { type Accepted, enforced, type Given, jsonSchemaOf, type Parsed, type Schema } from "./schema.ts";
 
 export type { Agent };
 
 type Or<S, Typed, Otherwise> = S extends Schema ? Typed : Otherwise;
 type Sent<T> = T extends void ? null : T;
 type Result<O, C> =
-  Or<O, Accepted<O>, unknown> extends infer T ? Or<C, AsyncIterable<Accepted<C>>, T | Promise<T>> : never;
+  Or<O, Given<O>, unknown> extends infer T ? Or<C, AsyncIterable<Accepted<C>>, T | Promise<T>> : never;
 /** With a schema the result is not inferred, since that would widen the literals of an enum to `string`. */
 type Body<I, R, O, C> = [O, C] extends [undefined, undefined]
   ? (input: I, ctx: Context) => R
@@ -57,7 +58,7 @@ export function agent<
     chunk?: C;
     run: Body<I extends Schema ? Parsed<I> : Input, R, O, C>;
   },
-): Agent<Or<I, Accepted<I>, Input>, OutputOf<R, O, C>, ChunkOf<C>> {
+): Agent<Or<I, Given<I>, Input>, OutputOf<R, O, C>, ChunkOf<C>> {
   checkOptions(definition, OPTIONS, "an agent");
   const { input, output, chunk, run, errors, unwind, ...options } = definition;
   const what = `the agent '${text(options.name, "an agent's name")}'`;
@@ -74,18 +75,26 @@ export function agent<
     throw new TypeError(`${what} needs maxConcurrency for its key`);
   const snakeCase = (name: string) => name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
   const chunkSchema = chunk ? jsonSchemaOf(chunk, "output", `the chunk of ${what}`) : { type: "string" };
+  const inputSchema = input && enforced(input, jsonSchemaOf(input, "input", `the input of ${what}`));
+  const outputSchema = output && new OutputSchema(output, `the output of ${what}`);
   const contract = {
     ...Object.fromEntries(Object.entries(options).map(([name, value]) => [snakeCase(name), value])),
     timeout_ms: duration(options.timeoutMs, "timeoutMs"),
     run_retention_ms: duration(options.runRetentionMs, "runRetentionMs", 1000),
     session_retention_ms: duration(options.sessionRetentionMs, "sessionRetentionMs", 1000),
     max_concurrency: count(options.maxConcurrency, "maxConcurrency"),
-    input_schema: input ? jsonSchemaOf(input, "input", `the input of ${what}`) : run.length > 0 ? {} : undefined,
-    output_schema: output && jsonSchemaOf(output, "output", `the output of ${what}`),
+    input_schema: inputSchema ?? (run.length > 0 ? {} : undefined),
+    output_schema: outputSchema?.json,
     chunk_schema: chunkSchema,
     default_version: "0.1.0",
     streaming,
   };
-  const defined = { ...definition, contract, hasTextChunks: chunkSchema.type === "string", stack: new Error().stack };
+  const defined = {
+    ...definition,
+    output: outputSchema,
+    contract,
+    hasTextChunks: chunkSchema.type === "string",
+    stack: new Error().stack,
+  };
   return defined;
 }

@@ -203,7 +203,8 @@ export class Chat<Context extends { readonly files: readonly RunFile[] }> {
         const what = "the model's answer";
         const value = exact(jsonIn(reply.text), what);
         const isWrapped = this.#isWrapped && isPlainObject(value) && Object.keys(value).join() === "value";
-        return await parse(output, isWrapped ? value.value : value, what, "invalid_output");
+        // A refusal asks the model again, so a replay must accept what its journal has accepted.
+        return await parse(output, isWrapped ? value.value : value, what, "invalid_output", { mayDrop: "any" });
       } catch (error) {
         if (!(error instanceof MeshError)) throw error;
         const hint = "simplify the schema, or use a stronger model";

@@ -3,7 +3,8 @@
 import type { Call } from "../actors/call.ts";
 import type { Agent } from "../agent-type.ts";
 import { MeshError } from "../errors.ts";
-import { encode, exact } from "../values.ts";
+import { inputFor, outputOf } from "../round-trip/agents.ts";
+import { encode } from "../values.ts";
 import { checkOptions, count, text, timeLeft } from "./options.ts";
 import { all } from "./pending.ts";
 import type { Scope } from "./scope.ts";
@@ -60,7 +61,7 @@ export function childFields(agent: Agent | string, input: unknown, options: Call
   if (!((budget?.cost ?? 0) >= 0)) throw new RangeError("a budget's cost is a number that is not negative");
   return {
     agent: name,
-    input: JSON.parse(encode(input, `the input for '${name}'`)),
+    input: JSON.parse(inputFor(agent, name, input)),
     session: session === undefined ? undefined : text(session, "a session"),
     context: context && JSON.parse(encode({ ...context }, `the context for '${name}'`)),
     timeout_ms: timeLeft(options.timeoutMs, "timeoutMs"),
@@ -90,7 +91,7 @@ export function traverse(inputs: Iterable<unknown>, agent: Agent | string, optio
       for (let [attempt, own] = [1, `${key}.${item}`]; ; own = `${key}.${item}~${++attempt}`) {
         try {
           const { value } = await execution.wait(scope, "call", own, fields, signal);
-          return exact(value ?? null, `the output of '${fields.agent}'`);
+          return outputOf(agent, value, `the output of '${fields.agent}'`);
         } catch (error) {
           if (signal.aborted || !(error instanceof MeshError)) throw error;
           const ms = pauses(error, attempt);

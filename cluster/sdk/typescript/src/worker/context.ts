@@ -6,7 +6,9 @@ import { clientOf } from "../actors/interface.ts";
 import type { Actor, ActorClient, Ids, Methods } from "../actors/types.ts";
 import type { Agent } from "../agent-type.ts";
 import { fromWire, MeshError } from "../errors.ts";
-import { checkJson, encode, exact } from "../values.ts";
+import { outputOf } from "../round-trip/agents.ts";
+import { writeInput } from "../round-trip/write.ts";
+import { checkJson, exact } from "../values.ts";
 import { Chat, type ChatOptions, type Message } from "./chat.ts";
 import {
   type ActorCallOptions,
@@ -26,6 +28,9 @@ import { isStandard, jsonSchemaOf, type Parsed, parse, type Schema } from "./sch
 import { type Execution, place, type Scope } from "./scope.ts";
 import { planOf, type Step, type StepOptions, takeStep } from "./steps.ts";
 import { chunksOf, type StreamOptions } from "./stream.ts";
+
+/** Without this patch, a run gets the error for an answer that its schema refuses, and does not ask again. */
+const ASK_AGAIN = "meshnode.ask-again";
 
 /**
  * The second argument of an agent's `run`. Its promises may be combined in any way, with `Promise.all`, `race`, `any`
@@ -143,7 +148,7 @@ export class Context {
     const fields = childFields(agent, input, options);
     return this.#take(`the call of '${fields.agent}'`, options.signal, async (scope) => {
       const answer = await this.#execution.wait(scope, "call", scope.key(fields.agent), fields, options.signal);
-      return exact(answer.value ?? null, `the output of '${fields.agent}'`);
+      return outputOf(agent, answer.value, `the output of '${fields.agent}'`);
     });
   }
 
@@ -191,7 +196,7 @@ export class Context {
         const stream = scope.feeds.open(key, deliver) || undefined;
         try {
           const answer = await this.#execution.wait(scope, "call", key, { ...fields, stream }, signal);
-          return exact(answer.value ?? null, `the output of '${fields.agent}'`);
+          return outputOf(agent, answer.value, `the output of '${fields.agent}'`);
         } finally {
           scope.feeds.close(key);
         }
@@ -299,16 +304,33 @@ export class Context {
     const fields = {
       prompt: text(prompt, "a prompt"),
       schema: jsonSchemaOf(schema, "input", "the answer"),
+      accepts: isStandard(schema) ? {} : undefined,
       timeout_ms: timeLeft(options.timeoutMs, "timeoutMs"),
       approvers: approvers?.map((name) => text(name, "an approver")),
       exclude_owner: !!excludeOwner || undefined,
       end_user: !!endUser || undefined,
     };
     const ask = async (scope: Scope) => {
-      const answer = await this.#execution.wait(scope, "ask", scope.key("ask"), fields, signal);
-      const { input, by, comment, credential } = answer.value as Record<string, string | null>;
-      const value = await this.#accept(answer, input, schema, "the answer");
-      return { value, by: by ?? undefined, comment: comment ?? undefined, credential: credential ?? undefined };
+      const first = scope.key("ask");
+      for (let [round, key, asked] = [1, first, fields]; ; key = `${first}~${++round}`) {
+        const answer = await this.#execution.wait(scope, "ask", key, asked, signal);
+        const { input, by, comment, credential } = answer.value as Record<string, string | null>;
+        // The journal says whether an answer was refused, also if the schema would take it by now.
+        const wasRefused = this.#execution.journal.has(`${first}~${round + 1}`);
+        try {
+          const value = await this.#accept(
+            { ...answer, replayed: answer.replayed && !wasRefused },
+            input,
+            schema,
+            "the answer",
+          );
+          if (!wasRefused)
+            return { value, by: by ?? undefined, comment: comment ?? undefined, credential: credential ?? undefined };
+        } catch (error) {
+          if (!(error instanceof MeshError) || !valueIn(await this.#patch(scope, ASK_AGAIN))) throw error;
+          asked = { ...fields, prompt: `${prompt}\n\nThe last answer was invalid: ${clipped(error.message, 1000)}` };
+        }
+      }
     };
     return this.#take("ctx.ask", signal, ask, "wait");
   }
@@ -351,13 +373,13 @@ export class Context {
    * if (await ctx.patched("fraud-check")) await ctx.step("check", () => check(cart));
    */
   patched(name: string): Promise<boolean> {
-    const key = `patch:${escaped(text(name, "a patch's name"))}`;
-    const ask = () => {
-      const answer = this.#patches.get(key) ?? this.#execution.lookUp("patch", key);
-      this.#patches.set(key, answer);
-      return answer;
-    };
-    return this.#take("ctx.patched", undefined, async (scope) => valueIn<boolean>(await scope.lookUp(ask)), "wait");
+    text(name, "a patch's name");
+    return this.#take(
+      "ctx.patched",
+      undefined,
+      async (scope) => valueIn<boolean>(await this.#patch(scope, name)),
+      "wait",
+    );
   }
 
   /** The messages of the session's last exchanges. */
@@ -388,7 +410,7 @@ export class Context {
     const execution = this.#execution;
     if (this.#scope().step) throw new TypeError("a step cannot continue its run; call ctx.continueAsNew in the agent");
     const what = "the input of the new run";
-    const copy = JSON.parse(encode(input, what));
+    const copy = JSON.parse(writeInput(input, execution.definition.input, what));
     return this.#take(
       "ctx.continueAsNew",
       undefined,
@@ -481,6 +503,15 @@ export class Context {
     );
   }
 
+  #patch(scope: Scope, name: string): Promise<Frame> {
+    const key = `patch:${escaped(name)}`;
+    return scope.lookUp(() => {
+      const answer = this.#patches.get(key) ?? this.#execution.lookUp("patch", key);
+      this.#patches.set(key, answer);
+      return answer;
+    });
+  }
+
   #lookUp<T>(type: string, fields: Fields): Promise<T> {
     const ask = () => this.#execution.lookUp(type, `${type}:${this.#lookups++}`, fields);
     return this.#take(`ctx.${type}`, undefined, async (scope) => valueIn<T>(await scope.lookUp(ask)), "read");
@@ -496,7 +527,9 @@ export class Context {
     const code = isStep ? "invalid_output" : "invalid_input";
     try {
       const given = isStep ? value : exact(value ?? null, what, code);
-      return (await parse(schema, given, what, code, memoOf(this.#execution, answer.key, schema, given))) as never;
+      const memo = memoOf(this.#execution, answer.key, schema, given);
+      const mayDrop = answer.replayed && !memo ? "any" : "unlisted";
+      return (await parse(schema, given, what, code, { memo, mayDrop })) as never;
     } catch (error) {
       // Other code has written the journal, and may have accepted the value.
       if (!(answer.replayed && this.#execution.frame.changed && error instanceof MeshError)) {

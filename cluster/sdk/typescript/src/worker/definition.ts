@@ -1,5 +1,6 @@
 // The options of an agent, and what a worker knows of it.
 
+import type { OutputSchema } from "../round-trip/write.ts";
 import type { Schema } from "./schema.ts";
 
 export type ErrorClass = abstract new (...values: never[]) => Error;
@@ -53,7 +54,7 @@ export interface AgentOptions {
 /** An agent as a worker sees it. */
 export interface Definition extends AgentOptions {
   input?: Schema;
-  output?: Schema;
+  output?: OutputSchema | undefined;
   chunk?: Schema;
   run(input: unknown, ctx: object): unknown;
   /** Its element of `hello`, without `source`. */

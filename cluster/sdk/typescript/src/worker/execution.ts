@@ -105,7 +105,7 @@ export class Execution implements Host<Scope> {
     const what = (part: string) => `${part} of '${definition.name}'`;
     const given = exact(this.frame.input ?? null, what("the input"), "invalid_input");
     const memo = memoOf(this, "", definition.input, given);
-    const input = await parse(definition.input, given, what("the input"), "invalid_input", memo);
+    const input = await parse(definition.input, given, what("the input"), "invalid_input", { memo });
     if (this.isOver) return;
     const context = new Context(this);
     if (!this.frame.ephemeral) {
@@ -141,7 +141,7 @@ export class Execution implements Host<Scope> {
     if ((result as AsyncIterable<unknown> | undefined)?.[Symbol.asyncIterator]) {
       throw new MeshError("invalid_output", `${what("the output")} is a stream; write the agent as \`async *run\``);
     }
-    const output = await parse(definition.output, result, what("the output"), "invalid_output");
+    const output = await (definition.output ? definition.output.write(result, what("the output")) : result);
     checkJson(output, what("the output"), "invalid_output");
     return output ?? null;
   }

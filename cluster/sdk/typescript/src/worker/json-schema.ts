@@ -3,7 +3,7 @@
 import { canonical, isPlainObject } from "../values.ts";
 
 // biome-ignore lint/suspicious/noExplicitAny: each keyword has a type of its own
-type Keywords = Record<string, any>;
+export type Keywords = Record<string, any>;
 
 const TYPES = ["null", "boolean", "integer", "number", "string", "array", "object"];
 const CHECKED = `type enum const minimum maximum exclusiveMinimum exclusiveMaximum multipleOf minLength maxLength pattern
@@ -45,6 +45,68 @@ export function violations(schema: Keywords | boolean, value: unknown, root = sc
   const check = new Check(root);
   check.value(schema, value);
   return check.found;
+}
+
+/** The schema, and those that it refers to or combines, as far as they apply to this value. */
+export function applicable(schema: Keywords | boolean | undefined, value: unknown, root: Keywords): Keywords[] {
+  if (typeof schema !== "object") return [];
+  const alternatives: Keywords[] = [...(schema.anyOf ?? []), ...(schema.oneOf ?? [])];
+  const matching = alternatives.filter((each) => violations(each, value, root).length === 0);
+  const inner = [schema.$ref && target(schema.$ref, root), ...(schema.allOf ?? []), ...matching];
+  return [schema, ...inner.flatMap((each) => applicable(each, value, root))];
+}
+
+/** A copy of stored JSON without the keys that a closed object forbids. With `fills`, it gains the missing defaults. */
+export function conformed(
+  schema: Keywords | boolean | undefined,
+  value: unknown,
+  fills: boolean,
+  root = schema,
+): unknown {
+  if (typeof schema !== "object" || typeof root !== "object" || typeof value !== "object" || !value) return value;
+  const inner = (each: Keywords | undefined, part: unknown) => conformed(each, part, fills, root);
+  const orDefault = (each: Keywords | undefined, part: unknown) =>
+    inner(each, part === undefined && fills ? structuredClone(defaultOf(each, root)) : part);
+  const { properties = {}, additionalProperties: others, prefixItems = [] } = schema;
+  let result: unknown;
+  if (Array.isArray(value)) {
+    const items = value.map((item, index) => inner(prefixItems[index] ?? schema.items, item));
+    for (const each of prefixItems.slice(items.length)) {
+      const item = orDefault(each, undefined);
+      if (item === undefined) break;
+      items.push(item);
+    }
+    result = items;
+  } else {
+    const fields = Object.entries(value).map(([name, part]) => {
+      if (Object.hasOwn(properties, name)) return [name, inner(properties[name], part)];
+      return [name, others === false ? undefined : inner(others, part)];
+    });
+    const missing = Object.keys(properties).filter((name) => !Object.hasOwn(value, name));
+    fields.push(...missing.map((name) => [name, orDefault(properties[name], undefined)]));
+    result = Object.fromEntries(fields.filter(([, part]) => part !== undefined));
+  }
+  for (const each of [schema.$ref && target(schema.$ref, root), ...(schema.allOf ?? [])]) result = inner(each, result);
+  for (const members of [schema.anyOf, schema.oneOf] as (Keywords[] | undefined)[]) {
+    const fits = (member: Keywords, part: unknown) => violations(member, part, root).length === 0;
+    const member =
+      members?.find((each) => fits(each, result)) ?? members?.find((each) => fits(each, inner(each, result)));
+    result = inner(member, result);
+  }
+  return result;
+}
+
+function defaultOf(schema: Keywords | undefined, root: Keywords): unknown {
+  if (typeof schema !== "object" || schema.default !== undefined) return schema?.default;
+  const { $ref, allOf = [], anyOf = [], oneOf = [] } = schema;
+  const inner: Keywords[] = [$ref && target($ref, root), ...allOf, ...anyOf, ...oneOf];
+  return inner.map((each) => defaultOf(each, root)).find((each) => each !== undefined);
+}
+
+/** Whether the schema of an object may have a default elsewhere than directly on one of its fields. */
+export function hasInnerDefault({ properties = {}, ...others }: Keywords): boolean {
+  const fields = Object.values<Keywords>(properties).map((field) => ({ ...field, default: undefined }));
+  return JSON.stringify([fields, others]).includes('"default":');
 }
 
 /** One walk through a value. An actor's whole state passes it in each turn, so it makes texts only for violations. */

@@ -2,7 +2,7 @@
 
 import { Buffer } from "node:buffer";
 import { fromWire, MeshError, type WireError } from "../errors.ts";
-import { DEPTH_MAX, isExactNumber, isPlainObject, refusal } from "../values.ts";
+import { attempt, DEPTH_MAX, isExactNumber, isPlainObject, type Path, refusal } from "../values.ts";
 import type { ErrorClass } from "./definition.ts";
 import { clipped } from "./frames.ts";
 
@@ -11,7 +11,6 @@ const BUILT_IN = [MeshError, TypeError, RangeError, SyntaxError, ReferenceError,
 // Errors of HTTP clients carry their request.
 const SECRET = /token$|secret|password|authorization|cookie|api_?key|^(headers|config|request|options)$/i;
 
-type Path = (string | number)[];
 interface ErrorRecord {
   classes: string[];
   name: string;
@@ -187,12 +186,4 @@ export function recordError(error: unknown): WireError {
 export function rebuildError(error: WireError, classes: readonly ErrorClass[]): unknown {
   const thrown = error.details?.thrown;
   return typeof thrown === "string" ? unpack(JSON.parse(thrown), classes) : fromWire(error);
-}
-
-function attempt<T>(action: () => T, otherwise: T): T {
-  try {
-    return action();
-  } catch {
-    return otherwise;
-  }
 }

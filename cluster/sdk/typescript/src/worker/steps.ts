@@ -3,6 +3,8 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { currentStep } from "../client/keys.ts";
 import { MeshError } from "../errors.ts";
+import { difference } from "../round-trip/difference.ts";
+import { checkSame } from "../round-trip/write.ts";
 import { canonical } from "../values.ts";
 import type { Change } from "./changes.ts";
 import { checkClosure } from "./closures.ts";
@@ -256,7 +258,15 @@ export class ActiveStep implements StepTry<Scope> {
       if (this.unawaited.size > 0) await this.unawaited.settle();
       scope.checkEnd();
       await this.unawaited.checkChains();
-      this.#end({ value: pack(result, `the result of the step '${this.key}'`) }, permit);
+      const what = `the result of the step '${this.key}'`;
+      const value = pack(result, what);
+      // The record of an error leaves out secrets and sockets.
+      checkSame(
+        difference(result, unpack(value, []), (part) => part instanceof Error),
+        what,
+        "invalid_output",
+      );
+      this.#end({ value }, permit);
     } catch (error) {
       this.#fail(error, permit);
     }

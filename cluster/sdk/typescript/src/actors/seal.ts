@@ -1,0 +1,37 @@
+// Makes the state of an ended turn read-only, so that a later write throws instead of being lost.
+
+import { isPlainObject } from "../values.ts";
+
+export const LATE_WRITE_FIX =
+  "a turn's state is read-only once its method has returned, so await the code that changes it, and take each part from ctx.state in every turn";
+
+export function refuseLateWrite(): never {
+  throw new TypeError(`the state cannot be changed: ${LATE_WRITE_FIX}`);
+}
+
+/** Whether this may be the engine's error for a write to a sealed state. */
+export const isLateWrite = (error: unknown): boolean =>
+  error instanceof TypeError && /read only property|not extensible|Cannot (delete|remove|add)/.test(error.message);
+
+/** The methods with which a date, a map and a set change, since freezing does not stop them. */
+const MUTATORS = [Date, Map, Set].map((kind) => {
+  const names = Object.getOwnPropertyNames(kind.prototype).filter((name) => /^(set|add|delete|clear)/.test(name));
+  return { kind, methods: Object.fromEntries(names.map((name) => [name, { value: refuseLateWrite }])) };
+});
+
+/** An instance inside an instance stays as it is, since it may be a cache that the whole process shares. */
+export function seal(value: unknown, isInInstance = false): void {
+  if (typeof value !== "object" || value === null || Object.isFrozen(value)) return;
+  if (Array.isArray(value)) {
+    for (const item of Object.freeze(value)) seal(item, isInInstance);
+  } else if (isPlainObject(value)) {
+    Object.freeze(value);
+    for (const key in value) seal(value[key], isInInstance);
+  } else if (!ArrayBuffer.isView(value)) {
+    const methods = MUTATORS.find(({ kind }) => value instanceof kind)?.methods;
+    if (!methods && isInInstance) return;
+    Object.freeze(Object.defineProperties(value, methods ?? {}));
+    const parts = value instanceof Map || value instanceof Set ? value.values() : Object.values(value);
+    for (const part of parts) seal(part, isInInstance || !methods);
+  }
+}

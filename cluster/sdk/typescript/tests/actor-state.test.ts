@@ -1,0 +1,326 @@
+// What an actor's turn stores, and what the next one reads, without a node.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setTimeout as pause } from "node:timers/promises";
+import { Activation } from "../src/actors/activation.ts";
+import { type ActorOptions, actor, agent, method } from "../src/worker/index.ts";
+import { serviceOf } from "../src/worker/worker.ts";
+import { isoDate, standardOnly, type Untyped, z } from "./zod.ts";
+
+type Script = (state: Untyped, ctx: Untyped) => unknown;
+let script: Script;
+
+function define(state: Untyped, options: ActorOptions = {}, input?: Untyped): Untyped {
+  const run = (_: unknown, ctx: Untyped) => script(ctx.state, ctx) ?? null;
+  const methods = {
+    act: method({ run }),
+    look: method({ readonly: true, run }),
+    echo: method({ input, run: (args) => args }),
+  };
+  return actor({ ...options, path: "/things/{id}", state, methods } as Untyped);
+}
+
+/** An actor whose answers change `stored`, as they do in a node. Unless it `isWarm`, each turn loads the state anew. */
+function open(state: Untyped, stored: Untyped = {}, { isWarm = false, input = undefined as Untyped } = {}) {
+  let answered = (_: Untyped) => {};
+  const send = (frame: object) => answered(JSON.parse(JSON.stringify(frame)));
+  const link = { isDraining: false, send, log() {}, flush() {}, backlog: () => undefined };
+  const activation = new Activation(
+    link,
+    { id: 1, actor: "things", path: "/things/1" },
+    define(state, {}, input),
+    () => {},
+  );
+  let isLoaded = false;
+  const call = async ($method: string, args = {}) => {
+    const message = { id: "m", kind: "ask", body: { $method, args } };
+    const frame = await new Promise<Untyped>((resolve) => {
+      answered = resolve;
+      activation.receive({ type: "turn", message, state: isLoaded ? undefined : structuredClone(stored) } as Untyped);
+    });
+    isLoaded = isWarm;
+    Object.assign(stored, frame.set);
+    for (const key of frame.delete ?? []) delete stored[key];
+    if (frame.answer.error) throw frame.answer.error;
+    return frame;
+  };
+  const turn = (name: string) => (body: Script) => {
+    script = body;
+    return call(name);
+  };
+  const [act, look] = [turn("act"), turn("look")];
+  const change = (body: Script) => act((...given) => void body(...given));
+  const read = async () => {
+    let seen: Untyped;
+    await look((state) => {
+      seen = state;
+    });
+    return seen;
+  };
+  return { stored, call, change, look, read };
+}
+
+const cents = z.codec(z.number(), z.int(), {
+  decode: (euros: number) => Math.round(euros * 100),
+  encode: (amount: number) => amount / 100,
+});
+
+test("a write that would be read back differently is refused with its field", async () => {
+  const company = z.object({ company: z.string() });
+  const cases: [Untyped, unknown, RegExp][] = [
+    [z.number().transform((euros: number) => euros * 100), 250, /a number that would come back as another one at \/f;/],
+    [z.number().transform(Math.round), 0.4, /another one at \/f;/],
+    [z.string().transform((text: string) => `#${text}`), "a", /another one at \/f;/],
+    [z.enum(["open", "paid"]).catch("open"), "payed", /another one at \/f;/],
+    [
+      z.union([company, company.extend({ project: z.string() })]),
+      { company: "a", project: "b" },
+      /lose the field at \/f\/project;/,
+    ],
+    [z.array(z.strictObject({})), [{ typo: 1 }], /lose the field at \/f\/0\/typo;/],
+    [z.union([z.string(), isoDate]), new Date(0), /instance of Date that would come back as a string at \/f;/],
+    [z.any(), new Map(), /instance of Map .* at \/f;/],
+    [z.any(), [Number.NaN], /NaN at \/f\/0;/],
+    [z.any(), /a/.exec("a"), /at \/f;/],
+  ];
+  for (const [field, value, message] of cases) {
+    const { change, stored } = open(z.object({ f: field.optional() }));
+    await assert.rejects(
+      change((state) => (state.f = value)),
+      { code: "invalid_state", message },
+    );
+    assert.deepEqual(stored, {});
+  }
+});
+
+test("a type that JSON lacks is refused at the definition, with its field", () => {
+  const state = z.object({ hold: z.object({ until: z.date() }) });
+  assert.throws(() => define(state), /no JSON Schema at \/hold\/until: Date .*; use a codec/);
+});
+
+for (const isWarm of [false, true]) {
+  test(`codecs, drawn defaults and trimming apply once, in a ${isWarm ? "kept" : "reloaded"} state`, async () => {
+    const name = z.string().transform((text: string) => text.trim());
+    const line = z.object({ id: z.string().default(() => crypto.randomUUID()), name, due: isoDate, price: cents });
+    const { change, read, stored } = open(
+      z.object({ lines: z.array(line).default([]), total: cents.default(0) }),
+      {},
+      { isWarm },
+    );
+    await change((state) => (state.total = 250));
+    await change((state) => (state.total = 25_000));
+    await change((state) => state.lines.push({ name: " tea ", due: new Date(5), price: 199 }));
+    const { id } = stored.lines[0];
+    await change((state) => state.lines[0].due.setTime(7));
+    assert.deepEqual(await read(), { lines: [{ id, name: "tea", due: new Date(7), price: 199 }], total: 25_000 });
+    assert.deepEqual(stored, {
+      lines: [{ id, name: "tea", due: "1970-01-01T00:00:00.007Z", price: 1.99 }],
+      total: 250,
+    });
+  });
+}
+
+test("a stored value that a transform cannot write again loads, and stays while other fields change", async () => {
+  const state = z.object({ day: z.iso.date().transform((day: string) => new Date(day)), count: z.int() });
+  const { change, stored } = open(standardOnly(state), { day: "2026-01-02", count: 0, $exact: { day: 1 } });
+  await change((state) => (state.count = state.day.getUTCDate()));
+  assert.deepEqual(stored, { day: "2026-01-02", count: 2, $exact: { day: 1 } });
+});
+
+test("a default that is drawn stays once a turn or a read has shown it, and a constant one is not stored", async () => {
+  let count = 0;
+  const draws = [() => crypto.randomUUID(), () => new Date().getFullYear(), () => Math.random() < 2, () => count++];
+  for (const draw of draws) {
+    const schema = z.object({ id: z.any().default(draw) });
+    const [reader, writer] = [open(schema), open(schema)];
+    const { answer, set, delete: deleted } = await reader.look((state) => state.id);
+    assert.deepEqual([set, deleted], [{ id: answer.reply }, ["$version"]]);
+    assert.equal((await reader.look(() => 0)).set, undefined);
+    assert.deepEqual(Object.keys((await writer.change(() => {})).set), ["id"]);
+  }
+  const constant = open(z.object({ language: z.string().default("en"), since: isoDate.default(new Date(0)) }));
+  await constant.change(() => {});
+  assert.deepEqual([await constant.read(), constant.stored], [{ language: "en", since: new Date(0) }, {}]);
+  const task = z.object({ title: z.string(), id: z.string().default(() => crypto.randomUUID()) });
+  const old = open(z.object({ tasks: z.array(task) }), { tasks: [{ title: "a" }] });
+  assert.deepEqual(await old.read(), await old.read());
+});
+
+test("a JSON Schema's defaults apply at any depth", async () => {
+  const flag = { type: "object", properties: { on: { type: "boolean", default: true } } };
+  const properties = {
+    inner: { ...flag, default: {} },
+    list: { type: "array", items: { $ref: "#/$defs/flag" } },
+    map: { type: "object", additionalProperties: { anyOf: [{ type: "null" }, flag] } },
+    named: { $ref: "#/$defs/name" },
+    pair: { type: "array", prefixItems: [{}, { default: 2 }], default: [1] },
+  };
+  const $defs = { flag, name: { type: "string", default: "x" } };
+  const { change, read, stored } = open({ type: "object", properties, $defs }, { list: [{}], map: { a: {}, b: null } });
+  const on = { on: true };
+  const whole = { inner: on, list: [on], map: { a: on, b: null }, named: "x", pair: [1, 2] };
+  assert.deepEqual(await read(), whole);
+  await change((state) => state.list.push({}, { on: false }));
+  assert.deepEqual(stored, { ...whole, list: [on, on, { on: false }] });
+});
+
+const lineOf = (object: Untyped) => object({ name: z.string(), count: z.int() });
+const cartOf = (object: Untyped) =>
+  object({ lines: z.array(lineOf(object)), saved: z.array(lineOf(object)), owner: object({ name: z.string() }) });
+const { $schema: _, ...closedCart } = z.toJSONSchema(cartOf(z.strictObject));
+
+for (const [kind, schema] of Object.entries({
+  object: cartOf(z.object),
+  strict: cartOf(z.strictObject),
+  closed: closedCart,
+})) {
+  test(`unknown keys follow their owners in a state of ${kind} schemas`, async () => {
+    const [tea, jam] = [
+      { name: "tea", count: 1, paid: true },
+      { name: "jam", count: 1, paid: false },
+    ];
+    const [bun, owner] = [
+      { name: "bun", count: 1 },
+      { name: "ann", vip: true },
+    ];
+    const cart = () => structuredClone({ lines: [tea, jam], saved: [], owner, later: 1 });
+    const cases: [Script, object][] = [
+      [(state) => state.lines.unshift({ ...bun }), { lines: [bun, tea, jam] }],
+      [(state) => state.lines.reverse()[0].count++, { lines: [{ ...jam, count: 2 }, tea] }],
+      [(state) => state.lines.push({ ...bun }) && state.lines.shift(), { lines: [jam, bun] }],
+      [(state) => state.saved.push(state.lines.shift()), { lines: [jam], saved: [tea] }],
+      [(state) => (state.lines = [{ ...state.lines[1], count: 5 }]), { lines: [{ ...jam, count: 5 }] }],
+      [(state, ctx) => (ctx.state = { ...structuredClone(state), saved: [{ ...bun }] }), { saved: [bun] }],
+      [(state) => (state.lines = []), { lines: [] }],
+      [(state) => (state.owner = { name: "bob" }), { owner: { name: "bob", vip: true } }],
+    ];
+    for (const [body, changed] of cases) {
+      const { change, stored, look } = open(schema, cart(), { isWarm: true });
+      assert.deepEqual((await look((state) => state.owner)).answer.reply, { name: "ann" });
+      await change(body);
+      await change((state) => state.saved.push({ ...bun }));
+      await change((state) => state.saved.pop());
+      assert.deepEqual(stored, { ...cart(), ...changed }, String(body));
+    }
+    const rebuild: Script = (state) => (state.lines = state.lines.map(({ name }: Untyped) => ({ name, count: 9 })));
+    await assert.rejects(open(schema, cart()).change(rebuild), {
+      message: /lose keys .* at \/lines\/0; change the item in place/,
+    });
+  });
+}
+
+test("a schema gets a stored key that it reads under a former name, and that key cannot bring back its value", async () => {
+  const renamed = ({ credit, ...others }: Untyped) => (credit === undefined ? others : { balance: credit, ...others });
+  const schema = z.preprocess(renamed, z.object({ balance: z.int().optional() }));
+  const { change, read, stored } = open(schema, { credit: 100, later: 1 });
+  assert.deepEqual(await read(), { balance: 100 });
+  await change((state) => delete state.balance);
+  assert.deepEqual(stored, { later: 1 });
+  assert.equal(define(schema).contract.state_schema["x-reads"], true);
+});
+
+test("a stored time that has passed still loads, and a new one is refused", async () => {
+  const future = isoDate.refine((date: Date) => date.getTime() > Date.now(), "is over");
+  const passed = new Date(Date.now() - 3_600_000);
+  const { change, read } = open(z.object({ holds: z.array(future) }), { holds: [passed.toISOString()] });
+  const soon = new Date(Date.now() + 3_600_000);
+  await change((state) => state.holds.unshift(soon));
+  assert.deepEqual(await read(), { holds: [soon, passed] });
+  await assert.rejects(
+    change((state) => state.holds.push(new Date(Date.now() - 1000))),
+    { message: /holds\/2: is over/ },
+  );
+});
+
+test("a write after the turn is an error, and reaches no later turn", async () => {
+  const tags = z.codec(z.array(z.string()), z.set(z.string()), {
+    decode: (all: string[]) => new Set(all),
+    encode: Array.from,
+  });
+  const stored = { total: 0, items: [{ count: 1 }], due: new Date(0).toISOString(), tags: [] };
+  const schema = z.object({ total: z.int(), items: z.array(z.object({ count: z.int() })), due: isoDate, tags });
+  const { change, read } = open(schema, stored, { isWarm: true });
+  let [kept, context]: Untyped[] = [];
+  let late: Promise<unknown> = Promise.resolve();
+  await change((state, ctx) => {
+    [kept, context] = [state, ctx];
+    late = assert.rejects(
+      pause(1).then(() => ctx.state.total++),
+      /read-only once its method has returned/,
+    );
+  });
+  await late;
+  const writes = [
+    () => kept.items.push({}),
+    () => kept.items[0].count++,
+    () => kept.due.setTime(1),
+    () => kept.tags.add("a"),
+    () => (context.state = {}),
+  ];
+  for (const write of writes)
+    await assert.rejects(change(write), ({ message, hint }: Untyped) =>
+      /from ctx.state in every turn/.test(message + hint),
+    );
+  assert.deepEqual(await read(), { ...stored, due: new Date(0), tags: new Set() });
+});
+
+test("an argument that the schema would drop is refused, unless the schema has read it", async () => {
+  const company = z.object({ company: z.string() });
+  const input = z.object({
+    grant: z.union([company, company.extend({ project: z.string() })]).optional(),
+    user: z
+      .object({ first_name: z.string() })
+      .transform((user: Untyped) => ({ name: user.first_name }))
+      .optional(),
+  });
+  const { call } = open(undefined, {}, { input });
+  await assert.rejects(call("echo", { grant: { company: "a", project: "b" } }), {
+    final: true,
+    message: /\/grant\/project: .*drop/,
+  });
+  await assert.rejects(call("echo", { user: { first_name: "a", age: 1 } }), {
+    code: "invalid_input",
+    message: /\/user\/age/,
+  });
+  assert.deepEqual((await call("echo", { user: { first_name: "a" } })).answer.reply, { user: { name: "a" } });
+});
+
+test("a watcher gets no state that awaits its migration", async () => {
+  const state = z.object({ cents: z.int().default(0) });
+  const watched = async (options: ActorOptions, stored: object, storedBy?: string | null) =>
+    define(state, options).at("1")["~actor"].parseState(stored, storedBy);
+  const migrating = { version: "2", migrate: () => ({}) };
+  const refusal = { code: "unmigrated_state", message: /state of another version.*, and this code has version 2/ };
+  for (const storedBy of ["1", null]) await assert.rejects(watched(migrating, { cents: 7 }, storedBy), refusal);
+  await assert.rejects(watched({ version: "2" }, { euros: 7 }), refusal);
+  assert.deepEqual(await watched({ version: "2" }, { cents: 7 }, "1"), { cents: 7 });
+  for (const storedBy of ["2", undefined])
+    assert.deepEqual(await watched(migrating, { cents: 7 }, storedBy), { cents: 7 });
+  assert.deepEqual(await watched(migrating, {}, null), { cents: 0 });
+});
+
+test("the node enforces only the names of a library's schema", () => {
+  const input = z.object({
+    code: z
+      .string()
+      .trim()
+      .regex(/^[a-z]+$/i),
+  });
+  const { hello } = serviceOf(
+    [define(input.partial(), {}, input), agent({ name: "a", input, run() {} })],
+    {},
+  ) as Untyped;
+  const [{ "x-declared": declared, ...rules }, { state_schema, methods }] = [
+    hello.agents[0].input_schema,
+    hello.actors[0],
+  ];
+  assert.deepEqual([rules, declared.properties.code.pattern], [{ properties: { code: {} } }, "^[a-z]+$"]);
+  assert.deepEqual(methods[2].input_schema, {
+    ...rules,
+    type: "object",
+    additionalProperties: false,
+    "x-declared": { ...declared, additionalProperties: false },
+  });
+  assert.deepEqual(state_schema.properties, { code: { type: "string" } });
+});
