@@ -122,9 +122,8 @@ package final class CaseInterceptor: StepInterceptor {
         do { try Questions.check(answer, to: question) } catch {
             return .failure(.notRecorded(call, hint: (error as? MeshError)?.message ?? "\(error)"))
         }
-        if attempt.history.steps[question.step]?.end == nil,
+        if attempt.history.steps[question.step]?.end == nil {
             let audit = questions.auditEntry(for: answer, to: question, of: attempt.record)
-        {
             let command = AuditActor.Command.settle(id: question.run + question.id, [audit])
             _ = try await attempt.actors.call(AuditActor.path, command, as: Bool.self)
         }
