@@ -82,7 +82,7 @@ public struct AgentService: Sendable {
         guard let key = start.idempotencyKey else { return self.nearbyID(for: start) }
         let id = scoped(digest(agent, key), to: self.caller.id)
         if let name = SessionKey.session(namedBy: key),
-            let session = try? Self.path(ofSession: name, agent: start.agent, owner: self.caller.id)
+            let session = try? SessionPath.path(ofSession: name, agent: start.agent, owner: self.caller.id)
         {
             return self.engine.mesh.placement.id(like: id, beside: session)
         }
@@ -224,7 +224,7 @@ public struct AgentService: Sendable {
         if let session {
             // A team's draft may have a name that its namespace does not have yet.
             if start.draft == nil { try self.permissions.checkMayUse(name) }
-            let path = try Self.path(ofSession: session, agent: name, owner: self.caller.id).description
+            let path = try SessionPath.path(ofSession: session, agent: name, owner: self.caller.id).description
             request.gates.append(Gate(path: path, capacity: 1, rejects: start.onBusy == .reject ? true : nil))
             if start.canSteer { request.gates[0].steers = true }
         } else if start.onBusy != .queue {

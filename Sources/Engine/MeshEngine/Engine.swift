@@ -19,8 +19,8 @@ public final class Engine: Sendable {
     let live = RunService()
     let providerKeys = ProviderKeys()
     let providers = Mutex(MeshCapacity.State())
-    let leases = Leases()
-    let recentRecords = RecentRecords()
+    package let leases = Leases()
+    package let recentRecords = RecentRecords()
     let suppliedCuts = SuppliedCuts()
     package let holds = RunHolds()
     let tasks = TaskSet()
@@ -97,14 +97,14 @@ public final class Engine: Sendable {
         if let telemetry = self.telemetry { services.append(telemetry.service) }
         var installed = MeshExtension(
             handlers: [
-                inline(.run, RunActor(engine: self)), inline(.session, GateActor.session),
+                inline(.run, RunActor(host: self)), inline(.session, GateActor.session),
                 inline(.limit, GateActor.limit), inline(.files, GateActor.files), self.settings.chunks.kind,
                 inline(.segment, SegmentActor()), inline(.usage, UsageActor()), inline(.budget, BudgetActor()),
                 inline(.rate, RateActor()), inline(.index, IndexActor()), inline(.indexPage, IndexPageActor()),
                 AttemptActor(engine: self).kind,
                 inline(.bases, BaseActor()),
                 inline(.snapshots, SnapshotActor()), inline(.audit, AuditActor()),
-                inline(.provider, ProviderActor(mesh: self.mesh)),
+                inline(.provider, ProviderActor { [mesh = self.mesh] in mesh.members }),
                 ActorStarter(engine: self).kind, LargeReplies(engine: self).kind,
             ], services: services)
         installed.workInProgress = { self.tokens.withLock { $0.count } }

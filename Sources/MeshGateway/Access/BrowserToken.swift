@@ -116,7 +116,7 @@ extension Route {
         guard let scope = request.caller.browser,
             isNamed || self.path.contains("{name}") && request["name"] == scope.agent
         else { return }
-        let path = try AgentService.path(ofSession: scope.session, agent: scope.agent, owner: request.caller.id)
+        let path = try SessionPath.path(ofSession: scope.session, agent: scope.agent, owner: request.caller.id)
         guard request["name"] == scope.agent, !isNamed || request["session"] == scope.session,
             let mesh = request.policy.namespaces?.mesh,
             try await Conversation(at: path, using: ActorClient(mesh: mesh)).gate.user?.name ?? scope.user == scope.user

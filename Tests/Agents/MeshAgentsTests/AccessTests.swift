@@ -33,8 +33,8 @@ struct AccessTests {
         #expect(try total(.charge(tokens: 5, id: "a")) == 5)
         #expect(try total(.charge(tokens: -9, id: "b")) == 5)
         #expect(try total(.charge(tokens: .max, id: "c")) == .max)
-        #expect(try total(.read, at: TokenBudgets.day - 1) == .max)
-        #expect(try total(.read, at: TokenBudgets.day) == 0)
-        #expect(try total(.charge(tokens: 2, id: "d"), at: TokenBudgets.day) == 2)
+        #expect(try total(.read, at: BudgetActor.day - 1) == .max)
+        #expect(try total(.read, at: BudgetActor.day) == 0)
+        #expect(try total(.charge(tokens: 2, id: "d"), at: BudgetActor.day) == 2)
     }
 }

@@ -53,7 +53,7 @@ private struct Actors {
     private mutating func turn(_ path: ActorPath, _ body: [UInt8]) throws {
         var turn = ActorTurn(path: path, now: self.now, state: self.states[path] ?? ActorState())
         if path.segments[1] == "run" {
-            try RunActor(engine: self.engine).handle(JSON.decode(from: body), in: &turn)
+            try RunActor(host: self.engine).handle(JSON.decode(from: body), in: &turn)
             self.runs[turn.runID] = try turn.load(RunActor.recordKey, as: RunRecord.self)
         } else if path.segments[1] == "limit" {
             try GateActor.limit.handle(self.change(JSON.decode(from: body)), in: &turn)

@@ -101,7 +101,7 @@ struct QuestionTests {
         var state = ActorState()
         func timers(_ command: RunActor.Command, at now: UInt64) throws -> [TurnAnswer.Timer.Rhythm] {
             var turn = ActorTurn(path: path, now: now, state: state)
-            try RunActor(engine: engine).handle(command, in: &turn)
+            try RunActor(host: engine).handle(command, in: &turn)
             state = turn.state
             return turn.answer.timers.filter { $0.name == "timeout" }.map(\.rhythm)
         }

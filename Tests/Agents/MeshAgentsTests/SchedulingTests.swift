@@ -243,7 +243,7 @@ struct SchedulingTests {
                 var turn = ActorTurn(
                     path: SystemPath.run(id), now: wallClock() + 86_400_000,
                     state: mesh.memory.contents.actors[SystemPath.run(id)] ?? ActorState())
-                try RunActor(engine: service.engine).handle(.release(token: claim.token, .silent), in: &turn)
+                try RunActor(host: service.engine).handle(.release(token: claim.token, .silent), in: &turn)
                 return try JSON.decode(RunActor.Verdict.self, from: turn.answer.reply) != .declined
             }
             // The lease is rounded down to a millisecond.

@@ -66,7 +66,7 @@ struct StoredRunTests {
         arguments: ["parked", "queued", "executing"])
     func unscheduled(phase: String) async throws {
         func runActor(_ engine: Engine) -> HandlerKind {
-            let actor = UnschedulingActor(actor: RunActor(engine: engine), phase: Self.phase(named: phase))
+            let actor = UnschedulingActor(actor: RunActor(host: engine), phase: Self.phase(named: phase))
             return HandlerKind(name: SystemPath.run.rawValue, execution: .inline(actor))
         }
         try await TestMesh.with([Self.asker, RunTests.echo], replacing: [runActor]) { service, mesh async throws in

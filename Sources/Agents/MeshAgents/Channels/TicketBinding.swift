@@ -30,7 +30,7 @@ struct TicketBinding: Codable, Equatable, Sendable {
             root = (parent, record)
         }
         guard let session = root.record.session, !own.isTrial,
-            case let path = try AgentService.path(
+            case let path = try SessionPath.path(
                 ofSession: session, agent: root.record.agent, owner: root.record.owner),
             let binding = try await self.stored(forSessionAt: path, using: actors).value,
             let definition = actors.mesh.definition(named: AgentCatalog.key(of: root.record.agent)),

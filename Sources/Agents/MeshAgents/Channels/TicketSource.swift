@@ -90,7 +90,7 @@ package struct TicketSource: LeasedChannel {
     }
 
     private func binding(of number: Int, using actors: ActorClient) async throws -> KeptValue<TicketBinding> {
-        let path = try AgentService.path(ofSession: self.session(of: number), agent: self.agent, owner: self.caller.id)
+        let path = try SessionPath.path(ofSession: self.session(of: number), agent: self.agent, owner: self.caller.id)
         return try await TicketBinding.stored(forSessionAt: path, using: actors)
     }
 }

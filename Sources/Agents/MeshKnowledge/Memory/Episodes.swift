@@ -124,7 +124,7 @@ extension MemoryService {
 
     /// After a change of the session's episodes that the session itself does not see.
     package func updateCopy(ofSession session: String?, at agent: String) async throws {
-        guard let path = try session.map({ try AgentService.path(ofSession: $0, agent: agent, owner: self.owner) }),
+        guard let path = try session.map({ try SessionPath.path(ofSession: $0, agent: agent, owner: self.owner) }),
             try await Conversation(at: path, using: self.actors).gate.isCopied == true
         else { return }
         _ = try await self.actors.call(path, GateActor.Command.updateCopy, as: Ignored.self)
@@ -163,7 +163,7 @@ extension MemoryService {
             throw MeshError(.notFound, "there is no agent '\(agent.prefix(64))'")
         }
         let path = try session.map {
-            SystemPath.episodes(ofSession: try AgentService.path(ofSession: $0, agent: agent, owner: self.owner))
+            SystemPath.episodes(ofSession: try SessionPath.path(ofSession: $0, agent: agent, owner: self.owner))
         }
         return MemoryLog(
             actors: self.actors,

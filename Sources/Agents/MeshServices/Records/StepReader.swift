@@ -251,7 +251,7 @@ package struct StepReader: Sendable {
         guard let session = record.session, let seen = record.open?.gates.history ?? record.history, seen > 0 else {
             return true
         }
-        let path = try AgentService.path(ofSession: session, agent: record.agent, owner: record.owner)
+        let path = try SessionPath.path(ofSession: session, agent: record.agent, owner: record.owner)
         let conversation = try await Conversation(at: path, using: self.service.actors)
         var position = 0
         while true {

@@ -31,7 +31,7 @@ extension Workspaces {
         guard let session = run.record.session else {
             return WorkspaceVersions(files.after, origin: start, within: top, workspace: digest(mesh, run.id))
         }
-        let path = try AgentService.path(ofSession: session, agent: run.agent, owner: run.record.owner)
+        let path = try SessionPath.path(ofSession: session, agent: run.agent, owner: run.record.owner)
         let origin = try await self.origin(in: FileTable.read(at: path, using: self.actors))
         return WorkspaceVersions(
             files.after, origin: origin, start: start, within: top, workspace: digest(mesh, path.description))

@@ -47,7 +47,7 @@ extension AgentService {
     /// Where the caller's session of this name is.
     package func path(ofSession session: String, agent: String) throws -> ActorPath {
         try self.permissions.checkMayUse(agent)
-        return try Self.path(ofSession: session, agent: agent, owner: self.caller.id)
+        return try SessionPath.path(ofSession: session, agent: agent, owner: self.caller.id)
     }
 
     /// Neither an event nor a child may enter such a session, since the ticket's next run would work with what it left.
@@ -68,12 +68,6 @@ extension AgentService {
         var service = self
         service.caller.enter(team, as: "node:schedules")
         return service
-    }
-
-    package static func path(ofSession session: String, agent: String, owner: String?) throws(MeshError) -> ActorPath {
-        guard SystemPath.isSegment(agent) else { throw MeshError(.notFound, "there is no agent '\(agent.prefix(64))'") }
-        let name = try SystemPath.segment(ofSession: session)
-        return owner.map { SystemPath.session(agent, name, digest($0)) } ?? SystemPath.session(agent, name)
     }
 
     func endUser(_ name: String?) -> EndUser? { name.map { EndUser($0, owner: self.caller.id) } }

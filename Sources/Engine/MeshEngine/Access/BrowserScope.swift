@@ -41,7 +41,7 @@ extension ChatMessage {
     /// Without a tool's error, which may have an approver's comment. Summaries and the node's `recall` quote such errors.
     func forBrowser(hasOwnRecall: Bool) -> ChatMessage {
         var message = self
-        if self.role == .system || self.role == .tool && self.toolName == RecallTool.name && !hasOwnRecall {
+        if self.role == .system || self.role == .tool && self.toolName == ToolDescription.recall.name && !hasOwnRecall {
             message.content = BrowserScope.withheld
         } else if self.role == .tool, let end = self.endOfErrorPrefix {
             message.content = String(decoding: self.content.utf8[..<end], as: UTF8.self) + BrowserScope.failure

@@ -15,7 +15,7 @@ package struct Funding: Sendable {
             AccessError(
                 .budgetExceeded, "\(self.name) has used its \(self.limit) tokens for today",
                 hint: "the budget starts again at 00:00 UTC; \(self.raise)",
-                retryAfter: .milliseconds(TokenBudgets.day - wallClock() % TokenBudgets.day))
+                retryAfter: .milliseconds(BudgetActor.day - wallClock() % BudgetActor.day))
         }
     }
 

@@ -5,8 +5,6 @@ internal import MeshStore
 
 /// Counts the tokens that each caller, end user or namespace with a budget has used today, in the whole mesh.
 struct TokenBudgets: Sendable {
-    static let day: UInt64 = 86_400_000
-
     /// The client for the node's mesh, also in an ephemeral run.
     let actors: ActorClient
 
@@ -133,13 +131,14 @@ struct BudgetActor: CommandActor {
         private enum CodingKeys: String, CodingKey { case day, tokens, recent }
     }
 
+    static let day: UInt64 = 86_400_000
     private static let key = "count"
     private static let recentMax = 128
 
     func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
 
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
-        let today = turn.now / TokenBudgets.day
+        let today = turn.now / Self.day
         let stored = try turn.load(Self.key, as: Count.self).flatMap { $0.day >= today ? $0 : nil }
         var count = stored ?? Count(day: today)
         switch command {
@@ -148,7 +147,7 @@ struct BudgetActor: CommandActor {
             count.tokens += min(max(0, tokens), Int.max - count.tokens)
             count.recent = (count.recent + [id]).suffix(Self.recentMax)
             turn.store(count, as: Self.key)
-            if stored == nil { turn.setTimer("expire", after: 2 * TokenBudgets.day, Command.expire) }
+            if stored == nil { turn.setTimer("expire", after: 2 * Self.day, Command.expire) }
         case .expire where stored == nil: turn.removeState()
         default: break
         }

@@ -9,14 +9,6 @@ internal import MeshStore
 ///
 /// It stores an actor's reply for the run, and reads a run's output for the actor that has started it. It has no state.
 struct LargeReplies: SharedHandler {
-    /// It waits in a mailbox, so it is a stored format.
-    struct Output: Codable {
-        var blob: Blob
-        var to: RunCallbacks
-
-        private enum CodingKeys: String, CodingKey { case blob, to }
-    }
-
     let engine: Engine
 
     var kind: HandlerKind {
@@ -40,7 +32,7 @@ struct LargeReplies: SharedHandler {
     private func relay(_ envelope: Envelope, in turn: inout ActorTurn) async throws {
         let actors = self.engine.actors.persistent
         guard let callback = envelope.callback else {
-            let output = try JSON.decode(Output.self, from: envelope.message.body)
+            let output = try JSON.decode(LargeOutput.self, from: envelope.message.body)
             var end = StepEnd(key: "")
             end.blob = output.blob
             output.to.send(.success(try await actors.loadingLargeValues(of: end).result ?? .null), in: &turn)

@@ -53,6 +53,14 @@ extension RunRecord {
     var handsOutputOn: Bool { self.parent != nil || self.actor != nil }
 }
 
+/// Asks `LargeReplies` to send a run's output from its blob. It waits in a mailbox, so it is a stored format.
+struct LargeOutput: Codable {
+    var blob: Blob
+    var to: RunCallbacks
+
+    private enum CodingKeys: String, CodingKey { case blob, to }
+}
+
 extension RunMachine {
     mutating func takeCallbacks() -> RunCallbacks? {
         guard self.record.actor != nil, let callbacks = try? self.turn.load(RunCallbacks.key, as: RunCallbacks.self)
@@ -74,7 +82,7 @@ extension RunMachine {
         guard let blob = end.parentBlob else { return callbacks.send(.success(end.output ?? .null), in: &self.turn) }
         guard blob.size > RunCallbacks.outputBytesMax else {
             self.turn.claim(blob)
-            return self.turn.tell(SystemPath.relay(self.turn.runID), LargeReplies.Output(blob: blob, to: callbacks))
+            return self.turn.tell(SystemPath.relay(self.turn.runID), LargeOutput(blob: blob, to: callbacks))
         }
         self.turn.release(blob)
         let problem = "the output has more than the \(RunCallbacks.outputBytesMax >> 10) KiB that on_reply can get"

@@ -6,6 +6,9 @@ internal import Synchronization
 
 /// The copy of a definition that a run keeps. A stored format, like `JournalEntry`.
 package struct StoredAgent: Codable, Hashable, Sendable {
+    /// The kind of the agents that workers execute.
+    static let functionKind = "Function"
+
     package var kind: String
     package var spec: String
     /// The node that loads this draft begins to redact its secrets.

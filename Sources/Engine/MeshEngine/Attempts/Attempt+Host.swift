@@ -101,7 +101,7 @@ extension Attempt: RunHost {
         let approvers = approvers == Approvers() ? nil : approvers
         let prompt = Secrets.redactor.redact(prompt)
         var question = Question(
-            id: RunMachine.question(at: step.key, of: self.id), prompt: prompt, schema: schema, run: self.id,
+            id: Question.id(at: step.key, of: self.id), prompt: prompt, schema: schema, run: self.id,
             agent: self.agent, step: step.key, deadline: nil)
         question.approvers = approvers?.names
         question.excludesOwner = approvers?.excludesOwner

@@ -6,6 +6,9 @@ package import MeshStore
 
 /// The inputs of a batch: one blob with the rows as JSON, and then their offsets. A stored format, like `JournalEntry`.
 package struct BatchRows: Codable, Sendable {
+    /// The most steps of each state that a batch's view shows. The list of runs has all rows.
+    static let shownStepsMax = 1_000
+
     package struct Row: Codable, Sendable {
         package var input: JSONValue
         /// The name of the file that the row stands for.

@@ -6,8 +6,6 @@ internal import MeshStore
 package enum BatchRun {
     package static let kind = "Batch"
     package static let concurrencyDefault = 200
-    /// The most steps of each state that a batch's view shows. The list of runs has all rows.
-    static let shownStepsMax = 1_000
     /// The files of the row that this task starts.
     @TaskLocal static var files: Attachments?
 

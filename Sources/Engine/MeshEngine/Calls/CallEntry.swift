@@ -118,7 +118,7 @@ package struct CallEntry {
     /// run's end.
     private var mergeError: AgentError? {
         guard let main = self.main, main.start.childCall != nil else { return nil }
-        let error = self.steps.last { $0.start.key == main.start.key + Workspace.mergeSuffix }?.end?.error
+        let error = self.steps.last { $0.start.key == main.start.key + StepKey.mergeSuffix }?.end?.error
         return error == .canceled ? nil : error
     }
 

@@ -23,7 +23,9 @@ struct CallGuess: Sendable {
     mutating func note(_ answer: RunHistory.Step, among steps: [String: RunHistory.Step]) {
         guard let reply = answer.reply else { return }
         let model = answer.start.key
-        let calls = (reply.calls ?? []).enumerated().filter { reply.recall != true || $1.name != RecallTool.name }
+        let calls = (reply.calls ?? []).enumerated().filter {
+            reply.recall != true || $1.name != ToolDescription.recall.name
+        }
         let names = calls.map(\.element.name)
         let keys =
             self.typeScriptKeys(of: names, after: model) ?? self.pythonKeys(of: names, after: model, among: steps)

@@ -33,7 +33,7 @@ package struct CallRecord {
             let isWorkers = history.isWorkersChat(step.start)
             let calls = requests.enumerated().map { index, request in
                 let id = CallID(step: step.start.key, index: index)
-                let isRecall = reply.recall == true && request.name == RecallTool.name
+                let isRecall = reply.recall == true && request.name == ToolDescription.recall.name
                 return CallEntry(
                     id, request, steps: Self.current(served[id] ?? [], for: request, id, of: step), undone: undone,
                     isWorkers: isWorkers && !isRecall && !lent.contains(request.name))

@@ -16,7 +16,7 @@ struct MeshCapacity: ProviderCapacity, MeshService {
         var answered: [String: ContinuousClock.Instant] = [:]
     }
 
-    static let name = "providers"
+    static let name = ProviderActor.service
     private static let entriesMax = 4_096
     /// A node records at most this often that an address answers.
     private static let answerNotePeriod = Duration.seconds(86_400)

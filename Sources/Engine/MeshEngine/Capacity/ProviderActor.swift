@@ -5,6 +5,8 @@ internal import MeshStore
 
 /// Keeps a `ProviderBudget`, or the fact that an address has answered.
 struct ProviderActor: CommandActor {
+    /// The service on each node that hears of a budget that is no longer free.
+    static let service = "providers"
     /// In milliseconds, from the latest change.
     private static let budgetLifetime: UInt64 = 86_400_000
     private static let answerLifetime: UInt64 = 90 * 86_400_000
@@ -22,7 +24,7 @@ struct ProviderActor: CommandActor {
         var isFree = true
     }
 
-    let mesh: any MeshClient
+    let members: @Sendable () -> [NodeID]
 
     func isRead(_ command: Command) -> Bool {
         switch command {
@@ -58,8 +60,8 @@ struct ProviderActor: CommandActor {
             }
         }
         answer.isFree = budget.isFree(at: now)
-        for node in !answer.isFree && wasFree ? self.mesh.members : [] {
-            turn.answer.notices.append(Notice(to: node, service: MeshCapacity.name, body: Array(turn.runID.utf8)))
+        for node in !answer.isFree && wasFree ? self.members() : [] {
+            turn.answer.notices.append(Notice(to: node, service: Self.service, body: Array(turn.runID.utf8)))
         }
         turn.store(budget, as: "budget")
         turn.setTimer("expire", after: Self.budgetLifetime, Command.expire)

@@ -45,7 +45,7 @@ struct Cut: Codable, Sendable {
             parts.append("Tool calls that were made\(rest):\n" + self.index.map(\.text).joined(separator: "\n"))
         }
         guard !parts.isEmpty else { return nil }
-        let recall = offersRecall ? " The tool \(RecallTool.name) finds and reads them." : ""
+        let recall = offersRecall ? " The tool \(ToolDescription.recall.name) finds and reads them." : ""
         let title = "[Older messages of this conversation are left out, to save room.\(recall)]"
         return ChatMessage(.user, ([title] + parts).joined(separator: "\n\n"))
     }
@@ -96,4 +96,19 @@ extension String {
         let short = head + gap(head.utf8.count) + self.slice(bytes: count - bytesMax / 4..<count)
         return short.utf8.count < count ? short : self
     }
+}
+
+extension ToolDescription {
+    /// The tool that reads what a cut leaves out. `RecallTool` executes it.
+    static let recall = ToolDescription(
+        name: "recall",
+        description:
+            "Finds older messages and tool results that are left out. Give query to search, or id to read one.",
+        parameters: [
+            "type": "object",
+            "properties": [
+                "query": ["type": "string", "description": "Words that occur in it."], "id": ["type": "string"],
+                "offset": ["type": "integer"],
+            ],
+        ])
 }

@@ -100,7 +100,7 @@ struct ExchangeBuilder {
         let steps = self.history.orderedSteps
         let called = Dictionary(grouping: CallRecord(self.history).rounds, by: \.answer.start.key)
         for step in steps where self.keeps(step, as: style) {
-            for run in step.reply?.steered ?? [] { addSteering(self.history.steps[Steering.keyPrefix + run]) }
+            for run in step.reply?.steered ?? [] { addSteering(self.history.steps[StepKey.steeringPrefix + run]) }
             for round in called[step.start.key] ?? [] where round.reply != nil || style == .calls {
                 rounds.append(self.round(of: round, isListed: style == .calls, error: error))
             }

@@ -12,18 +12,7 @@ package struct RecallTool: Sendable {
         var isShown: Bool
     }
 
-    package static let name = "recall"
-    static let description = ToolDescription(
-        name: Self.name,
-        description:
-            "Finds older messages and tool results that are left out. Give query to search, or id to read one.",
-        parameters: [
-            "type": "object",
-            "properties": [
-                "query": ["type": "string", "description": "Words that occur in it."], "id": ["type": "string"],
-                "offset": ["type": "integer"],
-            ],
-        ])
+    package static let name = ToolDescription.recall.name
 
     private static let pageBytesMax = 8_000
     /// On each side of a match.

@@ -16,8 +16,6 @@ struct Steering {
         private enum CodingKeys: String, CodingKey { case text, time }
     }
 
-    /// The key of such a step is this and the id of the steering run.
-    static let keyPrefix = "steer:"
     /// The turn's end sends a message to each of them. Further ones wait for the next turn.
     static let runsMax = 32
 
@@ -31,13 +29,13 @@ struct Steering {
         guard step.start.kind == .steer, let result = step.end?.result,
             let message = try? JSON.decode(Message.self, from: result.bytes)
         else { return nil }
-        let run = String(step.start.key.dropFirst(Self.keyPrefix.count))
+        let run = String(step.start.key.dropFirst(StepKey.steeringPrefix.count))
         return ExchangeMessage(ChatMessage(.user, message.text), run: run, time: message.time)
     }
 
     func replay(_ runs: [String], in transcript: inout Transcript) {
         for run in runs where !transcript.own.contains(where: { $0.run == run }) {
-            let step = self.attempt.recordedStep(at: Self.keyPrefix + run)
+            let step = self.attempt.recordedStep(at: StepKey.steeringPrefix + run)
             if let message = step.flatMap(Self.message) { transcript.append(message) }
         }
     }
@@ -68,7 +66,7 @@ struct Steering {
 
     /// False if the run keeps its place, and so holds back those behind it.
     private func record(_ run: String, _ check: ContextManager.SteeringCheck) async throws -> Bool {
-        let key = Self.keyPrefix + run
+        let key = StepKey.steeringPrefix + run
         let actors = self.attempt.actors
         guard self.attempt.recordedEnd(of: key)?.result == nil, let record = try await actors.record(of: run),
             let open = record.open

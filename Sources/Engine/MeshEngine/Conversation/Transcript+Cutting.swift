@@ -139,7 +139,7 @@ extension Transcript {
             guard round[0].mark != .note else {
                 return round[0].notedEffects.map { Cut.Line(text: $0, isEffect: true) }
             }
-            return round.calls.filter { $0.call.name != RecallTool.name }.map { call, result in
+            return round.calls.filter { $0.call.name != ToolDescription.recall.name }.map { call, result in
                 let text = result.chat.content
                 let isEffect = result.mark == .effect || effects.contains(call.id)
                 return Cut.Line(

@@ -162,7 +162,8 @@ package struct Transcript: Sendable {
             chat.content = chat.content.shortened(to: min(limit ?? .max, view.resultBytesMax)) { offset in
                 let id = message.chat.toolCallID ?? message.place.id
                 let hint =
-                    view.mayRecall ? "; \(RecallTool.name) reads on with the id \(id) and the offset \(offset)" : ""
+                    view.mayRecall
+                    ? "; \(ToolDescription.recall.name) reads on with the id \(id) and the offset \(offset)" : ""
                 return "\n[… shortened to fit the model's context\(hint) …]\n"
             }
             if limit != nil, let files = chat.files.take() {
@@ -179,7 +180,7 @@ package struct Transcript: Sendable {
         let (shown, isWhole) = self.shown(in: view)
         var request = template
         request.messages = self.layout(of: shown, in: view).map(\.chat)
-        if view.mayRecall, !isWhole { request.tools.append(RecallTool.description) }
+        if view.mayRecall, !isWhole { request.tools.append(ToolDescription.recall) }
         return request
     }
 

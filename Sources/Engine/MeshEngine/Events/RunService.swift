@@ -18,6 +18,9 @@ enum Topic {
     /// For a model call: a slot of its limits is free.
     case provider(call: String)
 
+    /// The service that receives these notices on each node.
+    static let service = "runs"
+
     var bytes: [UInt8] {
         switch self {
         case .journal(let run): Array("j\(run)".utf8)
@@ -39,7 +42,7 @@ extension ActorTurn {
         guard let id = NodeID(node) else { return }
         let lines = lines.reduce(0) { $0 + $1.count } <= Self.noticeBytesMax ? lines : []
         let body = Lines.join(line: topic.bytes, lines)
-        self.answer.notices.append(Notice(to: id, service: RunService.name, body: body))
+        self.answer.notices.append(Notice(to: id, service: Topic.service, body: body))
     }
 }
 
@@ -65,7 +68,7 @@ final class RunService: MeshService {
         var steps: [String: LiveStep] = [:]
     }
 
-    static let name = "runs"
+    static let name = Topic.service
     /// How long a step's items stay after its end, for readers that are slightly behind.
     static let linger = Duration.seconds(3)
 

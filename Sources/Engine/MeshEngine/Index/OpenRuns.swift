@@ -21,7 +21,7 @@ package struct OpenRuns: PartitionQuery {
 
     package func read(_ partition: Partition, of mesh: any PartitionedMesh) async throws -> [Count] {
         var counts: [Count] = []
-        for prefix in RunIndex.Shelf.allCases.map({ $0.prefix(of: RunIndex.openList) }) {
+        for prefix in RunLists.Shelf.allCases.map({ $0.prefix(of: RunLists.openList) }) {
             try await mesh.forEachEntry(prefix: prefix, in: partition, pageSize: 1_024) { _, value in
                 let entry = try JSON.decode(IndexEntry.self, from: value)
                 if let ancestor = self.ancestor, entry.parent != ancestor,

@@ -41,7 +41,7 @@ package struct RunChanges: PartitionQuery {
         var list = RunChangeList()
         for prefix in RunIndex(filter: self.filter, count: 0).prefixes {
             try await mesh.forEachEntry(prefix: prefix, in: partition, pageSize: Self.readMax) { _, value in
-                let entry = try RunIndex.entry(in: value)
+                let entry = try RunLists.entry(in: value)
                 guard self.filter.matches(entry, terms: terms) else { return }
                 self.add(RunChange(at: entry.changed ?? 0, run: entry.run), isSequel: entry.isSequel == true, to: &list)
                 if list.changes.count > self.count + Self.readMax { list = self.merge([list]) }

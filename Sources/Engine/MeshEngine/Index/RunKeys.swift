@@ -1,17 +1,25 @@
 internal import MeshAPI
 internal import MeshRuns
 internal import MeshStore
+internal import Synchronization
 
 /// The keys of its partition that a run keeps in step with its record.
 struct RunKeys {
     /// An open run reports its size each time that it has grown by so much.
     private static let growthBytes = 256 << 10
+    /// Orders the runs that one node starts within a millisecond.
+    private static let sequence = Atomic<UInt64>(0)
 
     /// What the turn began with. Nil for a new run.
     let before: RunRecord?
     let isDeleted: Bool
     /// The words of the run, if it has ended in this turn.
     let sketch: WordSketch?
+
+    /// A new run's position in the lists, without its id.
+    static func order(at created: UInt64) -> String {
+        RunLists.order(at: created, number: Self.sequence.wrappingAdd(1, ordering: .relaxed).newValue)
+    }
 
     /// The record gets the time at which its status has changed.
     func write(of record: inout RunRecord, in turn: inout ActorTurn) {
@@ -30,13 +38,13 @@ struct RunKeys {
             new?.changed = turn.now
         }
         guard old != new else { return }
-        if old == nil || new == nil { turn.write(new.map { _ in [0x31] }, toPartition: RunIDs.prefix + turn.runID) }
-        let keys = new.map { RunIndex.keys(of: $0, order: order, on: record.shelf) } ?? []
-        for key in old.map({ RunIndex.keys(of: $0, order: order, on: record.shelf) }) ?? [] where !keys.contains(key) {
+        if old == nil || new == nil { turn.write(new.map { _ in [0x31] }, toPartition: IndexPrefix.run + turn.runID) }
+        let keys = new.map { RunLists.keys(of: $0, order: order, on: record.shelf) } ?? []
+        for key in old.map({ RunLists.keys(of: $0, order: order, on: record.shelf) }) ?? [] where !keys.contains(key) {
             turn.write(nil, toPartition: key)
         }
         guard let value = new.map({ JSON.encode($0) }) else { return }
-        for key in keys { turn.write(RunIndex.value(value, at: key, sketch: self.sketch), toPartition: key) }
+        for key in keys { turn.write(RunLists.value(value, at: key, sketch: self.sketch), toPartition: key) }
     }
 
     private func writeSize(of record: RunRecord, in turn: inout ActorTurn) {
@@ -46,6 +54,6 @@ struct RunKeys {
             return
         }
         let size = RunSize(agent: record.agent, namespace: record.tags?.namespace, journalBytes: bytes)
-        turn.write(size.stored, toPartition: RunIDs.prefix + turn.runID)
+        turn.write(size.stored, toPartition: IndexPrefix.run + turn.runID)
     }
 }

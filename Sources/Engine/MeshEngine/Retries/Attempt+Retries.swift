@@ -151,7 +151,7 @@ extension Attempt {
                 return end
             }
             (question.id, question.run, question.step) = (
-                RunMachine.question(at: start.key, of: self.id), self.id, start.key
+                Question.id(at: start.key, of: self.id), self.id, start.key
             )
             var (start, stored) = (start, try await self.actors.storing(end))
             (start.at, stored.at) = (wallClock(), wallClock())

@@ -92,7 +92,7 @@ package struct JournalCopy {
         start.childCall?.run = nil
         for end in [step.received, step.end].compactMap(\.self) { ends.append(.ended(try await self.copy(end))) }
         guard var question = self.history.question(at: start.key) else { return ([.began(start)], ends) }
-        question.id = RunMachine.question(at: start.key, of: self.run)
+        question.id = Question.id(at: start.key, of: self.run)
         question.run = self.run
         return ([.began(start), .asked(question)], ends + [.settled(questions: [question.id])])
     }

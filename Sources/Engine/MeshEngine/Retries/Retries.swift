@@ -154,7 +154,7 @@ package struct Retries: CallerService {
     private func checkIsNotRewound(_ run: RunHistory) async throws {
         let record = run.record
         guard let session = record.session, let history = record.history, record.open == nil else { return }
-        let path = try AgentService.path(ofSession: session, agent: record.agent, owner: record.owner)
+        let path = try SessionPath.path(ofSession: session, agent: record.agent, owner: record.owner)
         let gate = try await self.service.sessionQueue.gate(at: path)
         let positions = [history, record.lineage?.position ?? history]
         guard positions.contains(where: { gate.hasRewound(runCreated: record.created, history: $0) }) else { return }

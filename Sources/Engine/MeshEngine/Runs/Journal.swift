@@ -137,3 +137,7 @@ package struct RunEnd: Codable, Sendable {
         case isHandedOver, change, joined, sessionFiles, workspace, stopIndex
     }
 }
+
+extension Question {
+    static func id(at step: String, of run: String) -> String { String(digest(run, step).prefix(12)) }
+}

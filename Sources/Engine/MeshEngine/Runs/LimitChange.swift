@@ -14,9 +14,9 @@ struct LimitChange {
     private let limits: [Gate]
 
     /// Nil if the run has those limits already, or keeps its own.
-    init?(of record: RunRecord, in engine: Engine) {
+    init?(of record: RunRecord, on host: any RunActorHost) {
         guard let open = record.open, open.ending == nil, open.closing == nil, open.hold == nil, record.followsLimits,
-            let limits = engine.limits(of: record.agent),
+            let limits = host.limits(of: record.agent),
             Gate.signature(of: limits) != Gate.signature(of: open.gates.all)
         else { return nil }
         self.record = record
@@ -101,13 +101,5 @@ extension Gate {
     /// Whether one actor serves both, for a run of one agent.
     fileprivate func isSame(as other: Gate) -> Bool {
         (self.rate == nil) == (other.rate == nil) && self.key == other.key
-    }
-}
-
-extension Engine {
-    /// The gates of the agent's applied definition. Nil if its runs keep those that they have.
-    func limits(of agent: String) -> [Gate]? {
-        guard !self.settings.isEphemeral else { return nil }
-        return try? self.agent(agent)?.gates(at: agent, in: self)
     }
 }

@@ -1,3 +1,5 @@
+internal import Metrics
+
 // The stored format is one flat object. A reader ignores the keys that it does not know.
 extension OpenRun: Codable {
     private enum CodingKeys: String, CodingKey {
@@ -10,7 +12,7 @@ extension OpenRun: Codable {
     }
 
     package init(from decoder: any Decoder) throws {
-        RunMetrics.countDecodedRecords(1)
+        OpenRun.countDecoded(1)
         let fields = try decoder.container(keyedBy: CodingKeys.self)
         func required<Value: Decodable>(_ key: CodingKeys) throws -> Value {
             try fields.decode(Value.self, forKey: key)
@@ -137,5 +139,9 @@ extension OpenRun: Codable {
         try list(.throttled, waits.throttled)
         try put(.wasPaused, waits.wasPaused)
         try list(.unsettled, self.unsettled.keys)
+    }
+
+    static func countDecoded(_ count: Int) {
+        Counter(label: "meshnode_run_records_decoded_total").increment(by: count)
     }
 }

@@ -1,7 +1,7 @@
 internal import Synchronization
 
 /// The records that this node's run actors have stored last, so that the next step of a run need not decode its own.
-final class RecentRecords: Sendable {
+package final class RecentRecords: Sendable {
     private static let countMax = 512
     private static let bytesMax = 16 << 10
 

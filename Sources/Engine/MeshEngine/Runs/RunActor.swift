@@ -161,7 +161,7 @@ package struct RunActor: CommandActor {
     static let recordKey = "run"
     static let definitionKey = "definition"
 
-    let engine: Engine
+    let host: any RunActorHost
 
     /// Its one read is short, and the commands of steps should not be decoded twice.
     var readBytesMax: Int { 64 }
@@ -189,15 +189,15 @@ package struct RunActor: CommandActor {
             turn.tell(SystemPath.run(run), Command.leftOut(gate: gate, history: history))
             return turn.reply(true)
         }
-        let recent = self.engine.recentRecords.take(of: turn.runID, storedAs: turn.state[Self.recordKey])
+        let recent = self.host.recentRecords.take(of: turn.runID, storedAs: turn.state[Self.recordKey])
         if let record = try recent == nil ? turn.load(Self.recordKey, as: RunRecord.self) : recent {
-            var run = RunMachine(record, turn, self.engine)
+            var run = RunMachine(record, turn, self.host)
             try run.handle(command)
             turn = run.commit()
             return
         }
         switch command {
-        case .start(let request): turn = try RunMachine.start(request, turn, self.engine)
+        case .start(let request): turn = try RunMachine.start(request, turn, self.host)
         case .claim, .renew, .release, .begin, .end, .record, .cancelWait, .awaitProvider, .returnSignal, .park,
             .finish, .claimClosing, .beginWorkspace, .write, .joined, .append:
             turn.reply(Verdict.stale)
@@ -218,9 +218,9 @@ package struct RunActor: CommandActor {
     /// A run that has ended, or is gone, ignores the outcome.
     func heard(_ outcome: Outcome, for call: [UInt8], in turn: inout ActorTurn) throws(MeshError) {
         guard let ticket = try? JSON.decode(ActorMessage.Ticket.self, from: call) else { return }
-        let recent = self.engine.recentRecords.take(of: turn.runID, storedAs: turn.state[Self.recordKey])
+        let recent = self.host.recentRecords.take(of: turn.runID, storedAs: turn.state[Self.recordKey])
         guard let record = try recent == nil ? turn.load(Self.recordKey, as: RunRecord.self) : recent else { return }
-        var run = RunMachine(record, turn, self.engine)
+        var run = RunMachine(record, turn, self.host)
         run.receive(outcome, for: ticket)
         turn = run.commit()
     }
@@ -229,7 +229,7 @@ package struct RunActor: CommandActor {
         guard let dispatch = Int(reference), let record = try turn.load(Self.recordKey, as: RunRecord.self) else {
             return
         }
-        var run = RunMachine(record, turn, self.engine)
+        var run = RunMachine(record, turn, self.host)
         run.attemptActorAnswered(dispatch: dispatch)
         turn = run.commit()
     }

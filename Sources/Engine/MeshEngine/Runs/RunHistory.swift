@@ -177,7 +177,7 @@ public struct RunHistory: Sendable {
     /// In the order in which they began.
     package var orderedSteps: [Step] { self.steps.values.sorted { $0.index < $1.index } }
 
-    package func question(at key: String) -> Question? { self.asked[RunMachine.question(at: key, of: self.id)] }
+    package func question(at key: String) -> Question? { self.asked[Question.id(at: key, of: self.id)] }
 
     /// The recorded result and text of a step that has ended.
     public func outcome(of key: String) -> (result: JSONValue?, text: String?) {
@@ -207,7 +207,7 @@ public struct RunHistory: Sendable {
 
     public var view: RunView {
         let view = self.view(ofStepsIn: 0..<Int.max)
-        return view.rows == nil ? view : view.abridged(to: BatchRun.shownStepsMax)
+        return view.rows == nil ? view : view.abridged(to: BatchRows.shownStepsMax)
     }
 
     /// With only the steps that begin in these entries.

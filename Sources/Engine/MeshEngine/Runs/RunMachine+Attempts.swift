@@ -23,14 +23,14 @@ extension RunMachine {
         // An end beyond the longest lease comes from a wrong clock.
         let earlier = claim.leaseEnd.flatMap { $0 <= self.turn.now + Leases.lengthMax.wholeMilliseconds ? $0 : nil }
         self.record.open?.changeClaim { [now = self.turn.now] in $0.leaseEnd = max(earlier ?? 0, now + milliseconds) }
-        self.engine.leases.grant(to: self.turn.runID, for: .milliseconds(milliseconds))
+        self.host.leases.grant(to: self.turn.runID, for: .milliseconds(milliseconds))
     }
 
     /// For how many milliseconds the run's attempt may still begin steps without asking.
     var leaseLeft: UInt64 {
         guard let claim = self.record.open?.claim, !self.settings.isEphemeral else { return 0 }
-        return self.engine.leases.remaining(
-            of: self.turn.runID, in: self.engine.mesh.placement.partition(of: self.turn.path),
+        return self.host.leases.remaining(
+            of: self.turn.runID, in: self.host.placement.partition(of: self.turn.path),
             usual: self.settings.lease,
             stored: .milliseconds(max(claim.leaseEnd ?? 0, self.turn.now) - self.turn.now)
         ).wholeMilliseconds
@@ -111,7 +111,7 @@ extension RunMachine {
     /// A bulk cancel is about to reach the run, or its queue is paused, so it must not begin.
     var isHeldBack: Bool {
         self.record.attempts == 0 && self.record.open?.undoing == nil
-            && (self.engine.holds.contains(self.record, of: self.turn.runID) || self.engine.isPaused(self.record.agent))
+            && (self.host.isBeingCanceled(self.record, of: self.turn.runID) || self.host.isPaused(self.record.agent))
     }
 
     /// The attempt's code has got past the journal, so the run now belongs to its version.
@@ -216,7 +216,7 @@ extension RunMachine {
             self.record.open?.waits.sleepEnd = max(latest, self.turn.now + milliseconds)
         case .question(let prompt, let schema, let timeout, let approvers):
             question = Question(
-                id: Self.question(at: step.key, of: self.turn.runID), prompt: prompt, schema: schema,
+                id: Question.id(at: step.key, of: self.turn.runID), prompt: prompt, schema: schema,
                 run: self.turn.runID, agent: self.record.agent, step: step.key,
                 deadline: timeout.map { wallTime(self.turn.now + $0) })
             question?.approvers = approvers?.names
@@ -340,7 +340,7 @@ extension RunMachine {
         let isOnlyChange = self.record.open?.questions == nil && self.record.open?.stop == nil
         if self.record.open?.questions != nil {
             if step.token != nil { self.turn.cancelTimer(Self.timer(ofSleep: step.key)) }
-            self.settled([Self.question(at: step.key, of: self.turn.runID)])
+            self.settled([Question.id(at: step.key, of: self.turn.runID)])
         }
         self.wake(with: isOnlyChange ? step : nil)
     }

@@ -9,7 +9,7 @@ extension RunMachine {
 
     mutating func enterNextGate() {
         if let gates = self.record.open?.gates, gates.admitted == gates.sessions.count, self.record.attempts == 0,
-            let change = LimitChange(of: self.record, in: self.engine)
+            let change = LimitChange(of: self.record, on: self.host)
         {
             self.record.open?.gates = change.gates
         }
@@ -60,7 +60,7 @@ extension RunMachine {
 
     @discardableResult
     mutating func reviewLimits() -> LimitChange.Next {
-        guard let change = LimitChange(of: self.record, in: self.engine), var open = self.record.open else {
+        guard let change = LimitChange(of: self.record, on: self.host), var open = self.record.open else {
             return .nothing
         }
         let next = change.apply(to: &open, in: &self.turn)
@@ -146,7 +146,7 @@ extension RunMachine {
     /// The turn has recorded a steering message, so its run leaves the queue.
     mutating func noteSteering(_ key: String) {
         guard let open = self.record.open, let path = open.gates.all.first?.actor,
-            case let run = String(key.dropFirst(Steering.keyPrefix.count)), open.joined?.contains(run) != true
+            case let run = String(key.dropFirst(StepKey.steeringPrefix.count)), open.joined?.contains(run) != true
         else { return }
         self.record.open?.joined = (open.joined ?? []) + [run]
         self.turn.tell(path, GateActor.Command.leave(run: run))

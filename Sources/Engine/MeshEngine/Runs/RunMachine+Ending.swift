@@ -120,7 +120,7 @@ extension RunMachine {
             self.sketch = WordSketch(accepted: self.turn.state[SegmentedLog.key(0)], end: end)
         }
         self.record.summary?.close(with: end, costs: open.costs)
-        if !self.record.isTrial { self.engine.troubles.count(end.status, of: self.record.agent) }
+        if !self.record.isTrial { self.host.countEnd(end.status, of: self.record.agent) }
         if end.outputStep != nil { end.output = nil }
         end.parentBlob = nil
         end.files = nil

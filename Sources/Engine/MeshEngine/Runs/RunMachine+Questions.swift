@@ -68,6 +68,4 @@ extension RunMachine {
         guard let parent = self.record.parent, SystemPath.isSegment(parent.run) else { return }
         self.turn.tell(SystemPath.run(parent.run), command)
     }
-
-    package static func question(at step: String, of run: String) -> String { String(digest(run, step).prefix(12)) }
 }

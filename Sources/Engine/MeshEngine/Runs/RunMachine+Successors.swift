@@ -155,7 +155,7 @@ extension RunMachine {
     mutating func continueAsNew(_ request: RunRequest) {
         guard let open = self.record.open else { return }
         let run = self.turn.runID
-        let next = self.engine.mesh.placement.id(like: self.record.child(at: "", of: run), beside: self.turn.path)
+        let next = self.host.placement.id(like: self.record.child(at: "", of: run), beside: self.turn.path)
         var request = request
         request.lineage = Lineage(origin: self.record.lineage?.origin ?? run, continuedFrom: run)
         request.lineage?.identity = digest(self.record.identity(of: run), "next")

@@ -15,7 +15,7 @@ package struct RunMachine {
 
     var record: RunRecord
     var turn: ActorTurn
-    let engine: Engine
+    let host: any RunActorHost
     /// What the turn began with. Nil for a new run.
     private let before: RunRecord?
     private var isDeleted = false
@@ -26,16 +26,16 @@ package struct RunMachine {
     /// Only the record and the journal of this turn are used.
     private var isForeseen = false
 
-    var settings: AgentSettings { self.engine.settings }
+    var settings: RunSettings { self.host.runSettings }
 
-    init(_ record: RunRecord, _ turn: ActorTurn, _ engine: Engine, isNew: Bool = false) {
+    init(_ record: RunRecord, _ turn: ActorTurn, _ host: any RunActorHost, isNew: Bool = false) {
         self.record = record
         self.turn = turn
-        self.engine = engine
+        self.host = host
         self.before = isNew ? nil : record
     }
 
-    static func start(_ request: RunRequest, _ turn: ActorTurn, _ engine: Engine, isForeseen: Bool = false)
+    static func start(_ request: RunRequest, _ turn: ActorTurn, _ host: any RunActorHost, isForeseen: Bool = false)
         throws(MeshError) -> ActorTurn
     {
         guard turn.path.segments.count == 3, SystemPath.isSegment(request.agent) else {
@@ -44,7 +44,7 @@ package struct RunMachine {
         // What a run starts belongs to work that was accepted.
         if request.claim == nil, request.parent == nil, request.isDetached != true,
             request.lineage?.continuedFrom == nil,
-            engine.dispatcher.isFull(for: request.agent)
+            host.isBacklogFull(for: request.agent)
         {
             var turn = turn
             for blob in request.blobs { turn.release(blob) }
@@ -77,13 +77,13 @@ package struct RunMachine {
         record.hasChildList = true
         record.trace = RunTrace(
             run: turn.runID, created: created, continuing: request.traceparent,
-            sampler: engine.settings.telemetry?.sampler)
+            sampler: host.sampler)
         record.owner = request.owner
         record.tokensPerDay = request.tokensPerDay
-        if !engine.settings.isEphemeral { record.order = RunIndex.order(at: turn.now) }
+        if !host.runSettings.isEphemeral { record.order = RunKeys.order(at: turn.now) }
         record.summary = RunSummary(
             bytes: request.attachments?.blob?.size ?? 0, earlierUsage: request.usage, begun: request.begun)
-        var run = RunMachine(record, turn, engine, isNew: true)
+        var run = RunMachine(record, turn, host, isNew: true)
         run.isForeseen = isForeseen
         if !isForeseen { run.turn.store(request.definition, as: RunActor.definitionKey) }
         if let callbacks = request.callbacks { run.turn.store(callbacks, as: RunCallbacks.key) }
@@ -121,9 +121,10 @@ package struct RunMachine {
     }
 
     /// The snapshot that a start with a claim and a time of creation will leave.
-    static func foresee(_ request: RunRequest, as run: String, _ engine: Engine) throws(MeshError) -> [[UInt8]] {
+    static func foresee(_ request: RunRequest, as run: String, _ host: any RunActorHost) throws(MeshError) -> [[UInt8]]
+    {
         let turn = try self.start(
-            request, ActorTurn(path: SystemPath.run(run), now: wallClock()), engine, isForeseen: true)
+            request, ActorTurn(path: SystemPath.run(run), now: wallClock()), host, isForeseen: true)
         return [turn.state[RunActor.recordKey] ?? []] + SegmentedLog.page(from: 0, in: turn.state)
     }
 
@@ -260,7 +261,7 @@ package struct RunMachine {
         self.updateClock()
         let stored = JSON.encode(self.record)
         if self.turn.state[RunActor.recordKey] != stored { self.turn.state[RunActor.recordKey] = stored }
-        if !self.isForeseen { self.engine.recentRecords.keep(self.record, of: self.turn.runID, storedAs: stored) }
+        if !self.isForeseen { self.host.recentRecords.keep(self.record, of: self.turn.runID, storedAs: stored) }
         if self.repliesWithSnapshot {
             self.turn.answer.reply = Lines.join(line: self.turn.answer.reply, Self.launchSnapshot(of: self.turn))
         }
@@ -268,10 +269,7 @@ package struct RunMachine {
             let run = self.turn.runID
             let bytes = work.map { JSON.encode($0) }
             self.turn.write(bytes, toPartition: RunWork.prefix + run)
-            self.turn.answer.notices.append(
-                Notice(
-                    to: self.engine.mesh.localNode, service: Dispatcher.name,
-                    body: Dispatcher.notice(of: run, work: bytes)))
+            self.turn.answer.notices.append(self.host.notice(ofWork: bytes, of: run))
         }
         guard let before = self.before,
             self.record.journal.count > before.journal.count
@@ -297,7 +295,7 @@ package struct RunMachine {
         guard self.record.parent != nil, self.record.attempts == 0, case .queued = self.record.open?.phase else {
             return false
         }
-        return self.engine.isPaused(self.record.agent)
+        return self.host.isPaused(self.record.agent)
     }
 
     private mutating func updateClock() {
@@ -339,7 +337,7 @@ package struct RunMachine {
     private mutating func expire() throws(MeshError) {
         let due = self.record.changed.map { $0 + self.record.retention } ?? 0
         if self.turn.postponeAfterJump("expiry", notDueBefore: due, RunActor.Command.expired) { return }
-        let retention = self.engine.retention(of: self.record).wholeMilliseconds
+        let retention = self.host.retention(of: self.record).wholeMilliseconds
         guard retention > self.record.retention else { return try self.delete() }
         self.turn.setTimer("expiry", after: retention - self.record.retention, RunActor.Command.expired)
         self.record.retention = retention

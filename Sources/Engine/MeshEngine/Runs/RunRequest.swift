@@ -97,7 +97,7 @@ package struct RunRequest: Codable, Sendable {
         self.digitsDigest = numbers.isEmpty ? nil : String(digest(numbers.joined(separator: " ")).prefix(16))
     }
 
-    var needsWorker: Bool { self.definition.kind == WorkerRegistry.kind }
+    var needsWorker: Bool { self.definition.kind == StoredAgent.functionKind }
 
     /// Equal for a request that repeats this one.
     var fingerprint: String {

@@ -157,3 +157,10 @@ package struct StepStart: Boxable, Sendable {
         if case .child = self.action { self.childCall?.isAwaited = true } else { self.action = .wait }
     }
 }
+
+extension StepKey {
+    /// The key of a step that records a steering message is this and the id of the steering run.
+    static let steeringPrefix = "steer:"
+    /// The key of the step that merges a child's files is the key of the child's step and this.
+    static let mergeSuffix = "/merge"
+}

@@ -68,7 +68,7 @@ struct WaitingText {
                     : "\(group.count) steps (\(step.start.name ?? step.start.kind.rawValue))"
             }
             if step.start.kind == .question {
-                return "an answer to question \(RunMachine.question(at: step.start.key, of: self.run.id))"
+                return "an answer to question \(Question.id(at: step.start.key, of: self.run.id))"
             }
             if step.start.kind == .signal {
                 let others = open.unreceived.map { " (it has signals for \($0.joined(separator: ", ")))" } ?? ""

@@ -2,7 +2,7 @@ internal import MeshCore
 internal import Synchronization
 
 /// The leases of the runs that this node leads, by its monotonic clock. No change of a wall clock shortens them.
-final class Leases: Sendable {
+package final class Leases: Sendable {
     private struct State {
         /// When the leases that this node has granted end, by run.
         var ends: [String: ContinuousClock.Instant] = [:]

@@ -34,10 +34,8 @@ package struct UserTraces: PartitionQuery {
 
     package init(user: String) { self.user = user }
 
-    static func prefix(of user: String) -> String { "eu/" + user }
-
     package func read(_ partition: Partition, of mesh: any PartitionedMesh) async throws -> [String] {
-        let prefix = Self.prefix(of: self.user)
+        let prefix = IndexPrefix.user(self.user)
         return try await mesh.entries(
             prefix: prefix, from: prefix + self.after + "\0", limit: Self.countMax, in: partition
         ).map { String(decoding: $0.key.dropFirst(prefix.utf8.count), as: UTF8.self) }
@@ -60,11 +58,11 @@ package struct UserTraces: PartitionQuery {
 extension ActorTurn {
     /// Lets an erasure of the user with this key find the actor.
     package mutating func trace(user: String) {
-        self.write([0x31], toPartition: UserTraces.prefix(of: user) + self.path.description)
+        self.write([0x31], toPartition: IndexPrefix.user(user) + self.path.description)
     }
 
     package mutating func removeTrace(user: String) {
-        self.write(nil, toPartition: UserTraces.prefix(of: user) + self.path.description)
+        self.write(nil, toPartition: IndexPrefix.user(user) + self.path.description)
     }
 }
 

@@ -88,7 +88,7 @@ package struct GateActor: CommandActor {
         /// Since when it has episodes that expire with it. Nil if they outlast it in the agent's log.
         var episodesSince: UInt64?
         /// Its place in the list of sessions.
-        var mark: SessionIndex.Mark?
+        var mark: SessionMark?
         package var isCopied: Bool?
         var use: SessionUse?
         /// The sessions that were above every run that has added to it.

@@ -25,6 +25,18 @@ package struct SessionEntry: Codable, Sendable {
     }
 }
 
+/// What a session remembers of its key in that list. A stored format, like `JournalEntry`.
+struct SessionMark: Codable, Sendable {
+    var time: UInt64
+    var owner: String?
+
+    private enum CodingKeys: String, CodingKey { case time, owner }
+
+    func key(of path: ActorPath) -> String {
+        "\(IndexPrefix.session)\(hexadecimal(~self.time))-\(digest(path.description).prefix(16))"
+    }
+}
+
 /// Which sessions to list. A field that is nil matches every session.
 package struct SessionFilter: Codable, Sendable {
     var agent: String?
@@ -49,18 +61,6 @@ package struct SessionFilter: Codable, Sendable {
 
 /// Finds sessions in the keys `se/POSITION` of their partitions. Positions sort by the last message, newest first.
 package struct SessionIndex: PartitionQuery {
-    /// What a session remembers of its key. A stored format, like `JournalEntry`.
-    struct Mark: Codable, Sendable {
-        var time: UInt64
-        var owner: String?
-
-        private enum CodingKeys: String, CodingKey { case time, owner }
-
-        fileprivate func key(of path: ActorPath) -> String {
-            "\(SessionIndex.prefix)\(hexadecimal(~self.time))-\(digest(path.description).prefix(16))"
-        }
-    }
-
     package struct Match: Codable, Sendable {
         package var position: String
         package var entry: SessionEntry
@@ -69,7 +69,6 @@ package struct SessionIndex: PartitionQuery {
     package typealias Page = IndexPage<Match>
 
     package static let serviceName = "session-index"
-    static let prefix = "se/"
     /// The most entries that one round reads from one partition.
     private static let readMax = 64
     /// An answer must fit into one message between nodes.
@@ -81,12 +80,13 @@ package struct SessionIndex: PartitionQuery {
     package init(filter: SessionFilter, after: String? = nil) { (self.filter, self.after) = (filter, after) }
 
     package func read(_ partition: Partition, of mesh: any PartitionedMesh) async throws -> Page {
-        let start = Self.prefix + (self.after.map { $0 + "\0" } ?? "")
-        let all = try await mesh.entries(prefix: Self.prefix, from: start, limit: Self.readMax, in: partition).map {
-            Match(
-                position: String(decoding: $0.key.dropFirst(Self.prefix.count), as: UTF8.self),
-                entry: try JSON.decode(SessionEntry.self, from: $0.value))
-        }
+        let start = IndexPrefix.session + (self.after.map { $0 + "\0" } ?? "")
+        let all = try await mesh.entries(prefix: IndexPrefix.session, from: start, limit: Self.readMax, in: partition)
+            .map {
+                Match(
+                    position: String(decoding: $0.key.dropFirst(IndexPrefix.session.count), as: UTF8.self),
+                    entry: try JSON.decode(SessionEntry.self, from: $0.value))
+            }
         return Page(
             matches: all.filter { self.filter.matches($0.entry) },
             horizon: all.count == Self.readMax ? all.last?.position : nil)
@@ -97,9 +97,10 @@ package struct SessionIndex: PartitionQuery {
         usedUntil time: UInt64, in partition: Partition, of mesh: any PartitionedMesh,
         _ body: (SessionEntry, UInt64) -> Void
     ) async throws {
-        let start = self.prefix + hexadecimal(~time)
-        try await mesh.forEachEntry(prefix: self.prefix, from: start, in: partition, pageSize: 1_024) { key, value in
-            guard let position = UInt64(key.dropFirst(self.prefix.count).prefix(16), radix: 16) else { return }
+        let start = IndexPrefix.session + hexadecimal(~time)
+        try await mesh.forEachEntry(prefix: IndexPrefix.session, from: start, in: partition, pageSize: 1_024) {
+            key, value in
+            guard let position = UInt64(key.dropFirst(IndexPrefix.session.count).prefix(16), radix: 16) else { return }
             body(try JSON.decode(SessionEntry.self, from: value), ~position)
         }
     }
@@ -111,10 +112,10 @@ extension GateActor.Record {
     /// Moves a session to the front of the list. A message that does not name the session's owner moves nothing.
     mutating func markUsed(by owner: String?, in turn: inout ActorTurn) {
         guard let session = SessionPath(turn.path),
-            (try? AgentService.path(ofSession: session.name, agent: session.agent, owner: owner)) == turn.path
+            (try? SessionPath.path(ofSession: session.name, agent: session.agent, owner: owner)) == turn.path
         else { return }
         if self.mark?.time != turn.now { self.unlist(in: &turn) }
-        self.mark = SessionIndex.Mark(time: turn.now, owner: owner)
+        self.mark = SessionMark(time: turn.now, owner: owner)
     }
 
     func list(in turn: inout ActorTurn) {

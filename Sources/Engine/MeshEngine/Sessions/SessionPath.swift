@@ -22,6 +22,13 @@ package struct SessionPath {
         self.ownerDigest = parts.dropFirst(4).first
     }
 
+    /// The path of a session's actor.
+    package static func path(ofSession session: String, agent: String, owner: String?) throws(MeshError) -> ActorPath {
+        guard SystemPath.isSegment(agent) else { throw MeshError(.notFound, "there is no agent '\(agent.prefix(64))'") }
+        let name = try SystemPath.segment(ofSession: session)
+        return owner.map { SystemPath.session(agent, name, digest($0)) } ?? SystemPath.session(agent, name)
+    }
+
     /// The actor that keeps the session's copy in an external store.
     package var copy: ActorPath { SystemPath.copy(self.agent, digest(self.path.description)) }
 

@@ -70,7 +70,7 @@ package struct SessionSweeper: Sendable {
             count += 1
             guard entry.open == 0, let kept = self.retentions[entry.agent] ?? self.engine.settings.sessionRetention,
                 used + kept.wholeMilliseconds <= now,
-                let path = try? AgentService.path(ofSession: entry.session, agent: entry.agent, owner: entry.owner)
+                let path = try? SessionPath.path(ofSession: entry.session, agent: entry.agent, owner: entry.owner)
             else { return }
             due.append((path, kept.wholeMilliseconds))
         }

@@ -30,7 +30,7 @@ extension RunMachine {
         self.record.open?.costs.unreported = nil
         guard !self.settings.isEphemeral else { return self.report(.usage(rows)) }
         let hour = UsageHour(milliseconds: self.turn.now)
-        let placement = self.engine.mesh.placement
+        let placement = self.host.placement
         let ledger = hour.ledger(in: placement.partition(of: self.turn.path), of: placement)
         self.turn.tell(ledger, UsageActor.Command.add(rows, hour: hour.ofDay, batch: nil))
     }
@@ -46,7 +46,7 @@ extension RunMachine {
         self.report(.run(agent: record.agent, status: end.status, milliseconds: now - min(now, record.created)))
         let name = "invoke_agent " + record.agent
         guard var span = Span(run: self.turn.runID, record, name: name, start: record.created, end: now) else { return }
-        let withContent = self.settings.telemetry?.capturesContent == true
+        let withContent = self.host.capturesContent
         span.describeRun(record, end, usage: usage)
         span.set(end.error, withContent: withContent)
         if withContent {
@@ -70,7 +70,7 @@ extension RunMachine {
         guard let start = self.record.open?.waits.starts?.removeValue(forKey: step.key) else { return }
         let run = self.turn.runID
         let now = self.turn.now
-        let isQuestion = self.record.open?.questions?.contains(Self.question(at: step.key, of: run)) == true
+        let isQuestion = self.record.open?.questions?.contains(Question.id(at: step.key, of: run)) == true
         let kind = isQuestion ? "question" : isOfActor ? "actor" : "sleep"
         guard var span = Span(run: run, self.record, step: step.key, name: kind, start: start, end: now) else { return }
         span.set("meshnode.step.kind", kind)
@@ -78,8 +78,8 @@ extension RunMachine {
         self.report(.span(span))
     }
 
-    private mutating func report(_ report: Telemetry.Report) {
-        if let telemetry = self.settings.telemetry { self.turn.answer.notices.append(telemetry.notice(report)) }
+    private mutating func report(_ report: RunReport) {
+        if let notice = self.host.notice(of: report) { self.turn.answer.notices.append(notice) }
     }
 
     /// Nil if it is stored as a blob.

@@ -13,11 +13,7 @@ final class RunMetrics: Sendable {
     private let known = Mutex<(agents: Set<String>, models: Set<[String]>)>(([], []))
 
     /// Makes the counter appear before its first event.
-    init() { Self.countDecodedRecords(0) }
-
-    static func countDecodedRecords(_ count: Int) {
-        Counter(label: "meshnode_run_records_decoded_total").increment(by: count)
-    }
+    init() { OpenRun.countDecoded(0) }
 
     func countExecuting(_ change: Double) { Meter(label: "meshnode_agent_runs_executing").increment(by: change) }
 

@@ -9,14 +9,6 @@ internal import MeshStore
 /// An attempt reports a step once the run actor has recorded it. The run actor reports everything else in a notice,
 /// which is delivered only if its turn commits. So replays and failovers repeat nothing, and a crash may lose a report.
 public final class Telemetry: Sendable {
-    /// A run actor's notice.
-    enum Report: Codable, Sendable {
-        case run(agent: String, status: RunStatus, milliseconds: UInt64)
-        case span(Span)
-        /// The usage of an ephemeral run, whose own messages cannot reach the ledger.
-        case usage([UsageRow])
-    }
-
     /// A step that an attempt has executed.
     struct Step {
         package var start: StepStart
@@ -33,7 +25,7 @@ public final class Telemetry: Sendable {
         func answer(_ request: [UInt8]) async -> [UInt8] { [] }
 
         func receive(notice: [UInt8]) {
-            switch try? JSON.decode(Report.self, from: notice) {
+            switch try? JSON.decode(RunReport.self, from: notice) {
             case .run(let agent, let status, let milliseconds):
                 self.telemetry.metrics.countRun(of: agent, status: status, milliseconds: milliseconds)
             case .span(let span): self.telemetry.exporter?.add(span)
@@ -70,7 +62,7 @@ public final class Telemetry: Sendable {
     var sampler: TraceSampler? { self.exporter?.sampler }
     var capturesContent: Bool { self.exporter?.capturesContent == true }
 
-    func notice(_ report: Report) -> Notice {
+    func notice(_ report: RunReport) -> Notice {
         Notice(to: self.node, service: Self.serviceName, body: JSON.encode(report))
     }
 

@@ -62,7 +62,7 @@ package struct DiskScan: PartitionQuery {
     package static let serviceName = "disk-scan"
     private static let readMax = (count: 512, bytes: 256 << 10)
     private static let (runs, sessions) = (
-        PartitionKeys.shared(RunIDs.prefix.utf8), PartitionKeys.shared(SessionIndex.prefix.utf8)
+        PartitionKeys.shared(IndexPrefix.run.utf8), PartitionKeys.shared(IndexPrefix.session.utf8)
     )
     /// In ascending order.
     private static let prefixes =

@@ -99,7 +99,7 @@ package struct UsageActor: CommandActor {
 
     private func publish(_ group: [UInt8]?, as key: String, in turn: inout ActorTurn) {
         guard let name = turn.path.segments.last, let dot = name.firstIndex(of: ".") else { return }
-        turn.write(group, toPartition: "\(UsageSums.prefix)\(name[..<dot])/\(name[dot...])/\(key)")
+        turn.write(group, toPartition: "\(IndexPrefix.usage)\(name[..<dot])/\(name[dot...])/\(key)")
     }
 
     private func add(_ rows: [UsageRow], hour: Int, in turn: inout ActorTurn) throws(MeshError) {

@@ -5,7 +5,6 @@ internal import MeshRuns
 /// Sums the ledgers of all partitions by agent, model and key.
 package struct UsageSums: PartitionQuery {
     package static let serviceName = "run-usage"
-    static let prefix = "u/"
 
     /// Since 1970.
     var hours: Range<Int>
@@ -24,11 +23,11 @@ package struct UsageSums: PartitionQuery {
         let numbers = Dictionary(uniqueKeysWithValues: days.map { (UsageHour.page(ofDay: $0)[...], $0) })
         var sums: [UsageRow: UsageRow] = [:]
         try await mesh.forEachEntry(
-            prefix: Self.prefix, from: Self.prefix + UsageHour.page(ofDay: days.lowerBound),
-            before: Self.prefix + UsageHour.page(ofDay: days.upperBound + 1), in: partition, pageSize: 256
+            prefix: IndexPrefix.usage, from: IndexPrefix.usage + UsageHour.page(ofDay: days.lowerBound),
+            before: IndexPrefix.usage + UsageHour.page(ofDay: days.upperBound + 1), in: partition, pageSize: 256
         ) { key, value in
             let group = try JSON.decode(UsageActor.Group.self, from: value)
-            guard let day = numbers[key.dropFirst(Self.prefix.count).prefix(10)], self.isInSlice(group.names)
+            guard let day = numbers[key.dropFirst(IndexPrefix.usage.count).prefix(10)], self.isInSlice(group.names)
             else { return }
             let rows = group.sums(
                 from: self.hours.lowerBound - UsageHour.perDay * day,

@@ -109,7 +109,7 @@ public struct WorkerRegistry: Sendable {
     }
 
     /// The kind of the definitions of agents that workers execute.
-    public static let kind = "Function"
+    public static let kind = StoredAgent.functionKind
     /// The most contracts of one worker. They are stored together.
     private static let contractsMax = 256
 

@@ -17,7 +17,7 @@ package enum SteeredFiles {
         async throws
     {
         self = .expired
-        guard let run = try await actors.history(of: id), let step = run.steps[Steering.keyPrefix + steering],
+        guard let run = try await actors.history(of: id), let step = run.steps[StepKey.steeringPrefix + steering],
             let steered = RecordedFiles(of: run).snapshot(before: step.index),
             let end = RecordedFiles(of: run).snapshot()
         else { return }

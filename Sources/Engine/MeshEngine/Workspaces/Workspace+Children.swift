@@ -6,8 +6,6 @@ internal import Synchronization
 
 // A child that shares the workspace begins with its parent's snapshot. Its changes are merged when it has completed.
 extension Workspace {
-    static let mergeSuffix = "/merge"
-
     /// Makes the call of an agent, which is the step with this key. Returns its output, and what the model must know.
     package func share(with agent: String, at key: String, _ call: () async throws -> String)
         async throws -> String
@@ -23,7 +21,7 @@ extension Workspace {
             throw error
         }
         guard let change = self.attempt.recordedEnd(of: key)?.findings?.workspace else { return output }
-        let notes = try await self.step("merge", key: key + Self.mergeSuffix) {
+        let notes = try await self.step("merge", key: key + StepKey.mergeSuffix) {
             try await $0.merge(change, of: agent, using: self.attempt.actors)
         }
         return ([output] + notes).joined(separator: "\n")

@@ -56,7 +56,7 @@ struct WorkspaceHandover {
         let start = first?.snapshot ?? state.start
         // The conversation has the result of a child that completed just before the run was stopped.
         for step in history.orderedSteps where step.start.kind == .agent {
-            let merge = history.steps[step.start.key + Workspace.mergeSuffix]?.end
+            let merge = history.steps[step.start.key + StepKey.mergeSuffix]?.end
             guard let change = step.end?.findings?.workspace, merge == nil || merge?.error == .canceled else {
                 continue
             }

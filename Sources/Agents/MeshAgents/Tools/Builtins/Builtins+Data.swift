@@ -49,7 +49,7 @@ extension Builtin.Kind {
             var session = SessionTrace?.none
             if let own = context.session {
                 session = SessionTrace(
-                    of: try AgentService.path(ofSession: own, agent: context.agent, owner: context.owner))
+                    of: try SessionPath.path(ofSession: own, agent: context.agent, owner: context.owner))
             }
             let command: ToolStateActor.Command =
                 switch arguments.string(at: "action") {
