@@ -1,5 +1,5 @@
 internal import MeshAPI
-internal import MeshRuns
+package import MeshRuns
 internal import MeshStore
 
 /// All that a browser's token reaches: one session of one agent, as one end user. Tokens hold it, so it is a stored format.
@@ -22,7 +22,7 @@ package struct BrowserScope: Codable, Sendable {
     }
 
     /// The runs below a turn are the agent's own business.
-    func covers(_ record: RunRecord) -> Bool {
+    package func covers(_ record: RunRecord) -> Bool {
         record.agent == self.agent && record.session == self.session && record.parent == nil
             && record.tags?.user ?? self.user == self.user
     }
@@ -30,7 +30,7 @@ package struct BrowserScope: Codable, Sendable {
 
 extension RunEvent {
     /// Whether a browser may get this event. From the runs below its own, it gets only the text that they stream.
-    func isForBrowser(following run: String) -> Bool {
+    package func isForBrowser(following run: String) -> Bool {
         // A retry quotes the provider's error, and an attempt names its node.
         if self.kind == .progress, self.body.step == nil || self.body.data["retry"] != nil { return false }
         return self.body.run == run || self.kind == .chunk || self.kind == .reset
@@ -39,7 +39,7 @@ extension RunEvent {
 
 extension ChatMessage {
     /// Without a tool's error, which may have an approver's comment. Summaries and the node's `recall` quote such errors.
-    func forBrowser(hasOwnRecall: Bool) -> ChatMessage {
+    package func forBrowser(hasOwnRecall: Bool) -> ChatMessage {
         var message = self
         if self.role == .system || self.role == .tool && self.toolName == ToolDescription.recall.name && !hasOwnRecall {
             message.content = BrowserScope.withheld

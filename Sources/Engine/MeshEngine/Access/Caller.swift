@@ -22,11 +22,11 @@ public struct Caller: Sendable {
     public var namespace: String?
     /// If it stands for a run that is limited to a namespace: that run's agent, and its `RunTags.namespace`.
     /// A draft has no agent.
-    var run: (agent: String?, namespace: String?)?
+    package var run: (agent: String?, namespace: String?)?
     /// If it is a web page with a browser's token. Its other fields are those of the token's key.
     package var browser: BrowserScope?
     /// Whether it stands for a run that is a `Trial`.
-    var isTrial = false
+    package var isTrial = false
 
     public init(id: String?, role: Role, agents: [String]? = nil, tokensPerDay: Int? = nil) {
         self.id = id
@@ -49,7 +49,7 @@ public struct Caller: Sendable {
     }
 
     /// The one that `enter` has put into an id. Other ids have no slash before their first colon.
-    static func namespace(in id: String) -> String? {
+    package static func namespace(in id: String) -> String? {
         let head = id.utf8.prefix { $0 != UInt8(ascii: ":") }
         return head.firstIndex(of: UInt8(ascii: "/")).map { String(decoding: head[..<$0], as: UTF8.self) }
     }

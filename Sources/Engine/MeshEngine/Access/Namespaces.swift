@@ -2,7 +2,6 @@ package import MeshAPI
 package import MeshCore
 package import MeshPlacement
 internal import MeshRuns
-internal import MeshWorkers
 
 /// Which namespace has which definition, and what is shared with whom. It answers from this node's memory.
 package struct Namespaces: Sendable {
@@ -59,34 +58,15 @@ package struct Namespaces: Sendable {
     package func namespace(ofActor path: ActorPath) -> String? {
         self.mesh.allDefinitions.resolve(path)?.definition?.team
     }
-
 }
 
 extension ActorDefinition {
     private static let teamsPath = "/meshnode/namespace/"
 
-    /// The namespace of the caller that has applied or registered it. Such code never reaches beyond that namespace.
-    ///
-    /// The path holds it, because the path of a definition other than an actor's has no other use.
-    package var team: String? {
-        if case .named(WorkerActorSpec.kind, _) = self.handler { return self.json?["namespace"]?.string }
-        guard self.path.segments.count == 5,
-            self.path.segments.starts(with: [.literal("meshnode"), .literal("namespace")]),
-            case .literal(let name) = self.path.segments[2]
-        else { return nil }
-        return name
-    }
-
     /// Its team's, or else the one that it states.
     package var namespace: String? {
         if let team = self.team { return team }
         return (self.kind == WorkerRegistry.kind ? self.json : self.json?["metadata"])?["namespace"]?.string
-    }
-
-    /// The compiled spec. Nil for an actor that runs a program.
-    package var json: JSONValue? {
-        guard case .named(_, let spec) = self.handler else { return nil }
-        return try? JSON.decode(JSONValue.self, from: spec)
     }
 
     package mutating func assign(to team: String) throws {

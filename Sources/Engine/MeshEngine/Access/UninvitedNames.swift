@@ -1,6 +1,6 @@
-internal import MeshAPI
-internal import MeshDocuments
-package import MeshRuns
+package import MeshAPI
+package import MeshDocuments
+internal import MeshRuns
 
 /// The names in the input of a browser's run that its agent's input schema does not have. They set no variable of a
 /// prompt, neither in that run nor in one below it. A stored format, like `JournalEntry`.
@@ -17,7 +17,7 @@ package struct UninvitedNames: Codable, Equatable, Sendable {
 
     init() {}
 
-    init(in input: JSONValue, beside schema: JSONSchema?) { self.add(Self.names(in: input, beside: schema)) }
+    package init(in input: JSONValue, beside schema: JSONSchema?) { self.add(Self.names(in: input, beside: schema)) }
 
     fileprivate static func names(in value: JSONValue, beside schema: JSONSchema?) -> Set<String> {
         guard let schema = schema ?? (try? JSONSchema([:])) else { preconditionFailure("the empty schema is valid") }
@@ -37,7 +37,7 @@ package struct UninvitedNames: Codable, Equatable, Sendable {
 
 extension RunRequest {
     /// For a child that has inherited its caller's tags. A token may also have answered the caller's questions.
-    mutating func addUninvitedNames(below caller: RunHistory) {
+    package mutating func addUninvitedNames(below caller: RunHistory) {
         var answered: Set<String> = []
         for question in caller.asked.values where question.isForEndUser == true && question.run == caller.id {
             guard let answer = caller.steps[question.step]?.end?.result?.value["input"] else { continue }
@@ -49,9 +49,4 @@ extension RunRequest {
         }
         self.tags?.uninvited?.add(answered.union(UninvitedNames.ofChild))
     }
-}
-
-extension RunContext {
-    /// Nil unless a browser's token has started the run, or has started or answered one above it.
-    package var uninvitedNames: UninvitedNames? { (self.host.node as? Attempt)?.record.tags?.uninvited }
 }

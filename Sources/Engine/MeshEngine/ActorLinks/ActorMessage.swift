@@ -1,81 +1,47 @@
-internal import MeshAPI
-internal import MeshCore
-internal import MeshMailboxes
+package import MeshAPI
+package import MeshCore
 internal import MeshRuns
-internal import MeshStore
 
 /// What a run actor sends for a step of the kind `actor`.
 package struct ActorMessage: Codable, Sendable {
     /// The callback with which the outcome returns. It waits in mailboxes, so it is a stored format.
     package struct Ticket: Codable, Sendable {
-        var step: String
+        package var step: String
         /// An idempotency key may have created another run with the same id.
-        var created: UInt64
+        package var created: UInt64
+
+        package init(step: String, created: UInt64) {
+            self.step = step
+            self.created = created
+        }
 
         private enum CodingKeys: String, CodingKey { case step, created }
     }
 
     /// For the arguments. They share a turn with the run's record and the step's entry.
-    static let bytesMax = 256 << 10
+    package static let bytesMax = 256 << 10
 
-    var path: String
-    var body: RawJSON
+    package var path: String
+    package var body: RawJSON
     /// See `ActorCall`.
-    var waits: Bool
-    var timeout: UInt64?
-    var delay: UInt64?
+    package var waits: Bool
+    package var timeout: UInt64?
+    package var delay: UInt64?
+
+    package init(path: String, body: RawJSON, waits: Bool, timeout: UInt64? = nil, delay: UInt64? = nil) {
+        self.path = path
+        self.body = body
+        self.waits = waits
+        self.timeout = timeout
+        self.delay = delay
+    }
 
     private enum CodingKeys: String, CodingKey { case path, body, waits, timeout, delay }
 }
 
-extension RunMachine {
-    /// The turn that passes a reply on must have room for its ticket too.
-    private static let replyBytesMax = Message.bodyBytesMax - (4 << 10)
-
-    mutating func send(_ message: ActorMessage, at key: String) {
-        guard let path = try? ActorPath(message.path) else { return }
-        var sending = TurnAnswer.Sending(to: path, message.body.bytes)
-        sending.trace = self.record.trace?.traceparent(of: key)
-        if message.waits {
-            let ticket = JSON.encode(ActorMessage.Ticket(step: key, created: self.record.created))
-            sending.callbacks = Callbacks(onReply: ticket, onError: ticket, senderWaits: true)
-        } else {
-            sending.start = message.delay.map(TurnAnswer.When.after)
-            sending.life = message.timeout.map { $0 + (message.delay ?? 0) }
-        }
-        self.turn.answer.sendings.append(sending)
-        guard message.waits, let timeout = message.timeout else { return }
-        let error = AgentError(
-            .stepTimeout, "the actor did not answer within \(Duration.milliseconds(timeout))",
-            hint: "it still gets the message; 'meshnode actors --stuck' lists the actors that cannot go on"
-        ).withUnknownOutcome().warningOfEffect
-        let end = RunActor.Command.waitEnded(StepEnd(key: key, error: error))
-        self.turn.setTimer(Self.timer(ofSleep: key), after: timeout, end)
-    }
-
-    /// False once a cancel, a timeout or the run's end has closed the step.
-    func awaits(_ ticket: ActorMessage.Ticket) -> Bool {
-        ticket.created == self.record.created && self.record.open?.waits.byKey[ticket.step] == .actor
-    }
-
-    mutating func receive(_ outcome: Outcome, for ticket: ActorMessage.Ticket) {
-        guard self.awaits(ticket) else { return }
-        guard case .reply(let body) = outcome, body.count > AgentLimits.inlineBytesMax else {
-            return self.endWait(StepEnd(of: outcome, at: ticket.step, hiding: self.record.redactor))
-        }
-        guard body.count <= Self.replyBytesMax else {
-            let error = AgentError(
-                .tooLarge, "the actor's reply has \(body.count) bytes; the limit for a run is \(Self.replyBytesMax)")
-            return self.endWait(StepEnd(key: ticket.step, error: error.withUnknownOutcome().warningOfEffect))
-        }
-        self.turn.answer.sendings.append(
-            TurnAnswer.Sending(callback: JSON.encode(ticket), outcome: outcome, to: SystemPath.relay(self.turn.runID)))
-    }
-}
-
 extension StepEnd {
     /// The end of an actor's call. A reply that is not JSON counts as text.
-    init(of outcome: Outcome, at key: String, hiding secrets: Redactor) {
+    package init(of outcome: Outcome, at key: String, hiding secrets: Redactor) {
         self.init(key: key)
         switch outcome {
         case .reply(let body):

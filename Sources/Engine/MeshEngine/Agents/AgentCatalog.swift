@@ -1,25 +1,7 @@
 package import MeshAPI
 internal import MeshCore
 package import MeshPlacement
-package import MeshWorkers
 internal import Synchronization
-
-/// The copy of a definition that a run keeps. A stored format, like `JournalEntry`.
-package struct StoredAgent: Codable, Hashable, Sendable {
-    /// The kind of the agents that workers execute.
-    static let functionKind = "Function"
-
-    package var kind: String
-    package var spec: String
-    /// The node that loads this draft begins to redact its secrets.
-    var addsSecrets: Bool?
-    /// See `ActorDefinition.release`.
-    package var release: ReleaseID?
-
-    package init(kind: String, spec: String) { (self.kind, self.spec) = (kind, spec) }
-
-    private enum CodingKeys: String, CodingKey { case kind, spec, addsSecrets, release }
-}
 
 /// Makes agents out of definitions, and keeps the ones in use.
 public final class AgentCatalog: Sendable {
@@ -102,13 +84,5 @@ public final class AgentCatalog: Sendable {
             cache[stored] = agent
         }
         return agent
-    }
-}
-
-extension StoredAgent {
-    package init?(_ definition: ActorDefinition) {
-        guard case .named(let kind, let spec) = definition.handler else { return nil }
-        self.init(kind: kind, spec: String(decoding: spec, as: UTF8.self))
-        self.release = definition.release
     }
 }

@@ -1,13 +1,13 @@
 internal import MeshAPI
-internal import MeshCapabilities
+package import MeshCapabilities
 internal import MeshCore
 package import MeshPlacement
 internal import MeshRuns
 
 /// The definition of an agent or a flow that is not applied. Whoever makes one has checked that the caller may apply it.
 package struct Draft: Sendable {
-    let stored: StoredAgent
-    private let placement: ActorPlacement
+    package let stored: StoredAgent
+    package let placement: ActorPlacement
 
     package init?(_ definition: ActorDefinition) {
         guard var stored = StoredAgent(definition) else { return nil }
@@ -19,15 +19,6 @@ package struct Draft: Sendable {
 
     /// The same for drafts that differ only in comments and layout.
     package var fingerprint: String { String(digest(self.stored.kind, self.stored.spec).prefix(16)) }
-
-    /// Runs are placed by their agent's name, so a draft cannot have requirements of its own.
-    func checkPlacement(of name: String, in mesh: any MeshClient) throws(MeshError) {
-        let applied = mesh.definition(named: AgentCatalog.key(of: name))?.placement
-        guard self.placement.requires != nil, self.placement.requires != applied?.requires else { return }
-        throw MeshError(
-            .invalidArgument, "spec.requires takes effect only when the definition is applied",
-            hint: "leave it out while you try the draft")
-    }
 }
 
 /// A run with this label, and its children, stay apart from real conversations. Their sessions have names of their
@@ -42,12 +33,12 @@ package enum Trial {
     private static let prefix = "trial:"
 
     /// A child often gets its parent's session, which has the prefix already.
-    static func session(_ name: String) -> String { name.hasPrefix(self.prefix) ? name : self.prefix + name }
+    package static func session(_ name: String) -> String { name.hasPrefix(self.prefix) ? name : self.prefix + name }
 }
 
 extension StoredAgent {
     /// The node knows the secrets of applied definitions only.
-    func addSecrets(reading read: (String) -> String?) {
+    package func addSecrets(reading read: (String) -> String?) {
         guard self.addsSecrets == true, let json = try? JSON.decode(JSONValue.self, from: self.spec.utf8) else {
             return
         }
@@ -60,17 +51,8 @@ extension StoredAgent {
 }
 
 extension ActorDefinition {
-    private static let directoryPath = "/meshnode/directory/"
+    package static let directoryPath = "/meshnode/directory/"
 
     /// Whether a watched directory has applied this agent or flow. Like `team`, the path holds it.
     package var isFromDirectory: Bool { self.path.description == Self.directoryPath + self.name }
-
-    /// Other kinds stay as they are.
-    package var fromDirectory: ActorDefinition {
-        guard self.name.hasPrefix(AgentCatalog.key(of: "")), let path = try? PathPattern(Self.directoryPath + self.name)
-        else { return self }
-        var definition = self
-        definition.path = path
-        return definition
-    }
 }

@@ -1,15 +1,13 @@
-internal import MeshCore
 package import MeshDocuments
 internal import MeshRuns
-internal import MeshStore
 
 /// An agent's `rate` and `concurrency_key`.
 package struct FlowControl: Sendable {
-    let rate: RunRate?
-    let key: ConcurrencyKey?
+    package let rate: RunRate?
+    package let key: ConcurrencyKey?
 
     /// `invalid` makes the error for a field and what is wrong with it.
-    init(rate: String?, key: String?, hasLimit: Bool, invalid: (String, String) -> any Error) throws {
+    package init(rate: String?, key: String?, hasLimit: Bool, invalid: (String, String) -> any Error) throws {
         self.rate = rate.flatMap(RunRate.init)
         self.key = key.flatMap(ConcurrencyKey.init)
         if rate != nil, self.rate == nil {
@@ -31,10 +29,10 @@ package struct FlowControl: Sendable {
 }
 
 /// What the runs that share one `max_concurrency` have in common. It is stored as its text.
-struct ConcurrencyKey: RawRepresentable, Codable, Hashable, Sendable {
-    let rawValue: String
+package struct ConcurrencyKey: RawRepresentable, Codable, Hashable, Sendable {
+    package let rawValue: String
 
-    init?(rawValue: String) {
+    package init?(rawValue: String) {
         self.rawValue = rawValue
         let isLabel = self.label.flatMap { try? RunTags.check([$0: ""]) } != nil
         guard isLabel || ["user", "session", "owner"].contains(rawValue) else { return nil }
@@ -55,21 +53,23 @@ struct ConcurrencyKey: RawRepresentable, Codable, Hashable, Sendable {
     }
 }
 
-extension Agent {
-    /// The rate comes last, so that runs that wait for their key's limit do not hold up the others.
-    func gates(at name: String, in engine: Engine) throws(MeshError) -> [Gate] {
-        let rate = self.flowControl?.rate
-        let key = self.flowControl?.key
-        if rate != nil, engine.settings.isEphemeral {
-            throw MeshError(
-                .invalidArgument, "an ephemeral run cannot wait for the rate of \(name)", hint: "make a durable call")
-        }
-        let limit = self.concurrencyMax.map {
-            Gate(path: SystemPath.limit(name).description, capacity: $0, isKept: self.holdsSlot ? true : nil, key: key)
-        }
-        let pace = rate.map {
-            Gate(path: SystemPath.limit(name, "rate").description, capacity: RateWindow.admittedMax, rate: $0)
-        }
-        return [limit, pace].compactMap(\.self)
+/// At most `count` runs begin in any `period`. It is stored as its text, such as `100/m` or `5/10s`.
+package struct RunRate: RawRepresentable, Codable, Hashable, Sendable {
+    private static let units: [Character: UInt64] = ["s": 1_000, "m": 60_000, "h": 3_600_000, "d": 86_400_000]
+
+    package let rawValue: String
+    package let count: Int
+    /// In milliseconds.
+    package let period: UInt64
+
+    package init?(rawValue: String) {
+        let parts = rawValue.split(separator: "/", omittingEmptySubsequences: false)
+        guard parts.count == 2, let count = Int(parts[0]), let unit = parts[1].last.flatMap({ Self.units[$0] }),
+            let length = parts[1].count == 1 ? 1 : UInt32(parts[1].dropLast())
+        else { return nil }
+        self.rawValue = rawValue
+        self.count = count
+        self.period = UInt64(length) * unit
+        guard 1...1_000_000 ~= count, 1...RunStart.delayMax ~= self.period else { return nil }
     }
 }

@@ -4,14 +4,6 @@ internal import MeshRuns
 internal import MeshStore
 internal import Synchronization
 
-/// What a run stores instead of its caller's provider key: which node has the key, and under what name.
-package struct KeyMarker: Codable, Sendable {
-    var node: String
-    var token: String
-
-    private enum CodingKeys: String, CodingKey { case node, token }
-}
-
 /// The provider keys of the open runs that this node has received. They exist nowhere else.
 final class ProviderKeys: MeshService {
     private struct Answer: Codable {

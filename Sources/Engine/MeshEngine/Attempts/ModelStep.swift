@@ -1,4 +1,4 @@
-internal import MeshAPI
+package import MeshAPI
 package import MeshRuns
 
 /// The body of a model step, for agents in the daemon and for workers.
@@ -12,17 +12,17 @@ package struct ModelStep: Sendable {
         package var text: String?
         package var reasoning: Reasoning?
         /// How often the conversation was shortened before the model took it. Only a journal without cut steps has it.
-        var shortenings: Int?
+        package var shortenings: Int?
         /// The runs whose steering messages the model has got just before.
-        var steered: [String]?
+        package var steered: [String]?
         /// The model had the node's tool `recall`, so a call of that name is the node's.
         package var recall: Bool?
         /// The calls of this worker's chat belong to the session's conversation.
-        var usesHistory: Bool?
+        package var usesHistory: Bool?
         /// Output guardrails apply, and have not seen `calls`. So protocols show only their names.
         package var isGuarded: Bool?
         /// The model has answered only without these parts of the conversation.
-        var repair: Repair?
+        package var repair: Repair?
 
         private enum CodingKeys: String, CodingKey {
             case provider, model, calls, text, reasoning, shortenings, steered, recall, usesHistory, isGuarded, repair
@@ -31,7 +31,7 @@ package struct ModelStep: Sendable {
 
     private static let callsMax = 64
 
-    private let step: RunStep
+    package let step: RunStep
     private let show: @Sendable (ChatEvent) -> Void
 
     /// `show` gets the model's text and reasoning, and a reset when they are withdrawn.
@@ -40,24 +40,18 @@ package struct ModelStep: Sendable {
         self.show = show
     }
 
-    var key: String { self.step.key }
-
-    func ask(_ model: any ChatModel, _ request: ChatRequest) async throws -> ChatReply {
-        let reply = try await model.chat(request) { self.handle($0) }
-        self.step.count(reply.usage)
-        return reply
-    }
+    package var key: String { self.step.key }
 
     /// Withdraws the text so far, since the model will be asked again.
-    func restart(because reason: String) {
+    package func restart(because reason: String) {
         self.withdraw(because: reason)
         StepActivity.current?.warn(reason)
     }
 
     /// Like `restart`, without a warning.
-    func withdraw(because reason: String) { self.handle(.retry(reason: reason, after: .zero)) }
+    package func withdraw(because reason: String) { self.handle(.retry(reason: reason, after: .zero)) }
 
-    private func handle(_ event: ChatEvent) {
+    package func handle(_ event: ChatEvent) {
         switch event {
         case .text, .reasoning: self.show(event)
         case .reset:
@@ -71,7 +65,7 @@ package struct ModelStep: Sendable {
 }
 
 extension ModelStep.Reply {
-    init(checking reply: ChatReply) throws(AgentError) {
+    package init(checking reply: ChatReply) throws(AgentError) {
         guard reply.toolCalls.count <= ModelStep.callsMax else {
             throw AgentError(
                 .tooManyToolCalls,
@@ -92,7 +86,7 @@ extension ModelStep.Reply {
 
 extension ToolCall {
     /// Later requests embed the arguments, and JSON that is nested hundreds of levels deep cannot be encoded.
-    var embeddable: ToolCall {
+    package var embeddable: ToolCall {
         let depth = (try? JSON.decode(JSONValue.self, from: self.arguments.utf8))?.depth ?? 0
         return depth > AgentLimits.valueDepthMax
             ? ToolCall(id: self.id, name: self.name, arguments: "(nested too deeply)") : self

@@ -66,3 +66,8 @@ extension RunContext {
         do { _ = try await self.step(kind, name: name, key: key) { _ -> Bool in throw problem } } catch is AgentError {}
     }
 }
+
+extension RunContext {
+    /// Nil unless a browser's token has started the run, or has started or answered one above it.
+    package var uninvitedNames: UninvitedNames? { (self.host.node as? Attempt)?.record.tags?.uninvited }
+}

@@ -1,9 +1,10 @@
-internal import MeshAPI
+package import MeshAPI
 package import MeshCore
-internal import MeshStore
+package import MeshStore
 
 /// Holds the audit log. No command removes an entry.
 package struct AuditActor: CommandActor {
+    package init() {}
     package enum Command: Codable, Sendable {
         /// Announces a change. Unless it is settled in time, its entries are appended as uncertain.
         case announce(id: String, [AuditEntry])
@@ -16,17 +17,17 @@ package struct AuditActor: CommandActor {
 
     package static let path = SystemPath.audit("log")
     /// Within the number of messages that a turn may send to segments.
-    static let entriesMax = 100
+    package static let entriesMax = 100
     /// A repeated command is recognized for this many settlements.
     private static let settledMax = 512
     private static let announcementLife: UInt64 = 120_000
 
-    func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
+    package func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
 
     /// A delete is announced before it takes place.
-    func demand(of command: Command) -> MessageDemand { .nothing }
+    package func demand(of command: Command) -> MessageDemand { .nothing }
 
-    func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
+    package func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         let settled: [String] = try turn.load("settled") ?? []
         turn.reply(true)
         switch command {

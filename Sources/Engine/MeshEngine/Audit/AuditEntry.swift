@@ -87,7 +87,7 @@ public struct AuditEntry: Codable, Sendable {
         self.details = details.compactMapValues(\.self)
     }
 
-    var uncertain: AuditEntry {
+    package var uncertain: AuditEntry {
         var entry = self
         entry.isUncertain = true
         return entry

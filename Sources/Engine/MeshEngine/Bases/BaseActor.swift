@@ -1,6 +1,6 @@
-internal import MeshAPI
-internal import MeshCore
-internal import MeshStore
+package import MeshAPI
+package import MeshCore
+package import MeshStore
 package import MeshWorkspaces
 
 /// A named snapshot with which an agent's new workspaces begin. A stored format, like `JournalEntry`.
@@ -20,7 +20,7 @@ package struct Base: Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey { case name, snapshot, files, bytes, modified }
 
-    init(_ name: String, with manifest: Manifest) {
+    package init(_ name: String, with manifest: Manifest) {
         self.name = name
         self.snapshot = manifest.snapshot
         self.files = manifest.fileCount
@@ -30,8 +30,9 @@ package struct Base: Codable, Sendable {
 }
 
 /// Has the bases of one agent, and holds the packs of their current versions.
-struct BaseActor: CommandActor {
-    enum Command: Codable, Sendable {
+package struct BaseActor: CommandActor {
+    package init() {}
+    package enum Command: Codable, Sendable {
         /// Answers the bases, by their names.
         case list
         /// It is refused unless the base still has the snapshot `replacing`.
@@ -42,21 +43,21 @@ struct BaseActor: CommandActor {
     static let key = "bases"
     private static let countMax = 100
 
-    static func checkHasRoom(for name: String, among bases: [String: Base]) throws(MeshError) {
+    package static func checkHasRoom(for name: String, among bases: [String: Base]) throws(MeshError) {
         guard bases[name] == nil, bases.count >= Self.countMax else { return }
         throw MeshError(
             .conflict, "an agent has at most \(Self.countMax) bases",
             hint: "delete one with 'meshnode files base NAME --delete'")
     }
 
-    func isRead(_ command: Command) -> Bool { if case .list = command { true } else { false } }
+    package func isRead(_ command: Command) -> Bool { if case .list = command { true } else { false } }
 
     /// Replacing a base may delete files. Any new content has been accepted already, as chunks.
-    func demand(of command: Command) -> MessageDemand {
+    package func demand(of command: Command) -> MessageDemand {
         if case .set(_, _, .none) = command { .progress } else { .nothing }
     }
 
-    func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
+    package func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         var bases: [String: Base] = try turn.load(Self.key) ?? [:]
         turn.reply(true)
         switch command {

@@ -10,8 +10,9 @@ package struct CallEntry {
         case done, failed, undone
     }
 
-    static let notExecuted = "Error: the call was not executed."
-    static let unknownOutcome = "Error: the call was stopped before its result was known. It may have taken effect."
+    package static let notExecuted = "Error: the call was not executed."
+    package static let unknownOutcome =
+        "Error: the call was stopped before its result was known. It may have taken effect."
 
     package let id: CallID
     package let request: ToolCall
@@ -35,7 +36,7 @@ package struct CallEntry {
     package var state: State { self.isUndone ? .undone : self.outcome }
 
     /// The state before any undo.
-    var outcome: State {
+    package var outcome: State {
         guard let main = self.main else {
             guard let approval = self.approval else { return self.isWorkers ? .unknown : .notBegun }
             if approval.end == nil || approval.end?.error == .canceled { return .awaitsApproval }
@@ -74,7 +75,7 @@ package struct CallEntry {
     }
 
     /// The result as far as the journal has it.
-    var result: String {
+    package var result: String {
         guard let main = self.main else {
             if self.outcome == .rejected { return "Error: the call was not approved, and was not executed." }
             return self.outcome == .unknown ? Self.unknownOutcome : Self.notExecuted
@@ -98,7 +99,7 @@ package struct CallEntry {
     }
 
     /// The files that the model gets with the result of one of the node's tools.
-    var files: [ChatFile]? {
+    package var files: [ChatFile]? {
         guard let main = self.main, main.start.kind == .tool, main.start.node == nil, let findings = main.end?.findings,
             let all = findings.attachments?.files
         else { return nil }
@@ -107,7 +108,7 @@ package struct CallEntry {
     }
 
     /// Adds what its children have done before they failed, and its network writes, unless the text has that already.
-    func addingAccounts(to text: String) -> String {
+    package func addingAccounts(to text: String) -> String {
         let notes = self.steps.compactMap { $0.hasWritten ? $0.writes.note : $0.accountNote }.filter {
             !text.contains($0)
         }
@@ -186,7 +187,7 @@ extension AgentError {
     }
 
     /// A child's error as the model gets it. The account comes first, since a list shows only the start of a result.
-    func ofChild(with account: String?) -> AgentError {
+    package func ofChild(with account: String?) -> AgentError {
         guard let account else { return self.withUnknownOutcome(if: self.hasCutChildShort).warningOfEffect }
         var error = self
         error.message = "\(account) Error: \(self.message)"

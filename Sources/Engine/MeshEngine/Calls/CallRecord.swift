@@ -8,7 +8,7 @@ package struct CallRecord {
         /// The model's step. For a swarm's handoff it is the call's own step.
         package var answer: RunHistory.Step
         /// Nil for a supervisor or a swarm, whose model asks for the call in its text.
-        var reply: ModelStep.Reply?
+        package var reply: ModelStep.Reply?
         package var calls: [CallEntry]
     }
 
@@ -91,7 +91,7 @@ package struct CallRecord {
 
 extension RunHistory {
     /// The keys of the steps that were undone.
-    var undoneSteps: Set<String> {
+    package var undoneSteps: Set<String> {
         var keys = Set<String>()
         for step in self.steps.values where step.end != nil {
             if step.end?.effects == .undone { keys.insert(step.start.key) }

@@ -1,7 +1,5 @@
-internal import MeshAPI
 internal import MeshRuns
 internal import MeshStore
-internal import Synchronization
 
 /// What a child and its descendants have done that must not be repeated unasked. A stored format, like `JournalEntry`.
 package struct EffectAccount: Codable, Equatable, Sendable {
@@ -9,8 +7,8 @@ package struct EffectAccount: Codable, Equatable, Sendable {
     private static let linesMax = 8
 
     /// Something may have taken effect, and nothing more can be said.
-    static let unknown = EffectAccount(lines: [], hasOthers: true)
-    static let empty = EffectAccount(lines: [], hasOthers: nil)
+    package static let unknown = EffectAccount(lines: [], hasOthers: true)
+    package static let empty = EffectAccount(lines: [], hasOthers: nil)
 
     /// The most important effects, each with the start of its arguments and of its result.
     private(set) var lines: [String]
@@ -32,7 +30,7 @@ package struct EffectAccount: Codable, Equatable, Sendable {
     }
 
     /// What the parent's model is told of a child that has not completed. Nil if it has had no effect.
-    func note(about agent: String) -> String? {
+    package func note(about agent: String) -> String? {
         guard !self.isEmpty else { return nil }
         let list = (self.lines + (self.hasOthers == true ? ["and perhaps others"] : [])).joined(separator: "; ")
         return "\(agent) did not complete, but its calls may have taken effect"
@@ -67,7 +65,7 @@ extension EffectAccount {
 
 extension RunRecord {
     /// Neither it nor a run that it continues has begun a step. A closing attempt has no entry in the journal.
-    var hasNoSteps: Bool {
+    package var hasNoSteps: Bool {
         self.journal.count <= 1 + (self.open?.closing == nil ? self.attempts : 0) && self.lineage?.begun == nil
             && self.lineage?.continuedFrom == nil
     }
@@ -91,48 +89,12 @@ extension RunHistory.Step {
     }
 
     /// Nil unless its child has not completed, and may have had an effect.
-    var accountNote: String? {
+    package var accountNote: String? {
         self.end == nil || self.end?.error != nil ? self.account?.note(about: self.start.name ?? "the agent") : nil
     }
 
-    fileprivate static func account(in end: StepEnd?, at key: String) -> EffectAccount {
+    package static func account(in end: StepEnd?, at key: String) -> EffectAccount {
         guard !key.hasSuffix(StepKey.classifierSuffix), end?.effects != .undone else { return .empty }
         return end?.account ?? (end == nil || end?.error != nil ? .unknown : .empty)
-    }
-}
-
-extension Attempt {
-    /// The end of a child's step. If the step executes a call, its error tells the model what the child has done.
-    ///
-    /// A worker's own code gets the error unchanged, since a replay must see the same one. The node then adds the account
-    /// to the result of the tool.
-    func explaining(_ end: StepEnd, of start: StepStart) -> StepEnd {
-        if end.error != nil || end.account?.isEmpty == false { self.notePossibleEffect() }
-        guard let error = end.error, error != .canceled,
-            self.children.withLock({ $0.ids[start.key] != nil })
-                || self.recordedStep(at: start.key)?.start.isWait == true
-        else { return end }
-        let note = RunHistory.Step.account(in: end, at: start.key).note(about: start.name ?? "the agent")
-        var end = end
-        if self.calls.withLock({ $0.noteFailure(ofChildAt: start, account: note) }) {
-            end.error = error.ofChild(with: note)
-        }
-        return end
-    }
-
-    /// Nil if the run has no parent, or has completed without an effect.
-    func accountForParent(hasCompleted: Bool) async -> EffectAccount? {
-        guard self.record.parent != nil else { return nil }
-        // Most children have no effects, and save the read of their journal.
-        let mayHaveEffects = self.withHistory { history in
-            self.effects.withLock { $0.needsAccount } || history.record.lineage?.continuedFrom != nil
-                || history.steps.values.contains {
-                    $0.start.once == true || $0.start.kind == .question || $0.end?.account?.isEmpty == false
-                }
-        }
-        guard mayHaveEffects || !hasCompleted else { return nil }
-        guard await self.refresh() else { return .unknown }
-        let account = EffectAccount(of: self.history, hasCompleted: hasCompleted)
-        return hasCompleted && account.isEmpty ? nil : account
     }
 }

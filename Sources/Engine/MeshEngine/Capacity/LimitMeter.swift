@@ -3,9 +3,9 @@ internal import MeshRuns
 /// What the calls of one namespace have used of their configured limits. Times are in milliseconds.
 ///
 /// Requests are spread evenly, since providers also enforce a minute's limit within shorter windows.
-struct LimitMeter: Codable, Sendable {
+package struct LimitMeter: Codable, Sendable {
     /// A request's slot is free again after this time, unless its node renews it.
-    static let lease = 15_000.0
+    package static let lease = 15_000.0
     /// The margin allows for requests that are delayed on their way.
     private static let minute = 63_000.0
     /// The estimate for a first call that sets no limit on its output.

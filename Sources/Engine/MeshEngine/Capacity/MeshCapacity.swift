@@ -1,6 +1,6 @@
 internal import MeshAPI
 package import MeshRuns
-internal import MeshStore
+package import MeshStore
 internal import Synchronization
 
 /// What a node knows about providers. It lets a call to one that has no trouble pass without a turn.
@@ -103,5 +103,18 @@ extension ModelCaller {
         self.namespace = caller.namespace
         self.priority = priority
         self.lane = "false \(caller.id ?? "")"
+    }
+}
+
+extension ProviderWaits {
+    /// For a reader. A run records its reason when it joins the queue, and an outage may have begun since.
+    package static func addOutage(to record: inout RunRecord, through actors: ActorClient) async {
+        guard let (key, call) = record.open?.providers?.oldest else { return }
+        let client = ActorClient(mesh: actors.mesh, timeout: .seconds(1))
+        let path = SystemPath.provider(call.budget)
+        let outage = try? await client.call(path, ProviderActor.Command.readOutage, as: String?.self)
+        if let reason = outage?.answer { record.open?.providers?.calls[key]?.reason = reason }
+        let trouble = try? await client.call(path, ProviderActor.Command.readTrouble, as: ProviderTrouble?.self)
+        if let words = trouble?.answer?.words(for: record) { record.open?.providers?.calls[key]?.words = words }
     }
 }

@@ -1,19 +1,27 @@
-internal import MeshRuns
+package import MeshRuns
 
 /// Tells a provider that is down from a request that always fails, and spaces the probes. Times are in milliseconds.
-struct Outage: Codable, Sendable {
+package struct Outage: Codable, Sendable {
     /// What a call has met so far. It outlasts a parked run, and is a stored format.
-    struct History: Codable, Sendable {
-        var since: Double
+    package struct History: Codable, Sendable {
+        package var since: Double
         /// When its first request that got HTTP 500 was sent, and its latest that failed in any way.
-        var first: Double?
+        package var first: Double?
         var latest: Double?
         /// How often it has failed while others succeeded, and how often it has met the rate limit then.
         var strikes = 0
-        var refusals = 0
+        package var refusals = 0
+
+        package init(since: Double, first: Double? = nil, latest: Double? = nil, strikes: Int = 0, refusals: Int = 0) {
+            self.since = since
+            self.first = first
+            self.latest = latest
+            self.strikes = strikes
+            self.refusals = refusals
+        }
 
         /// For how long the others pause before its next try, since a large request may need a whole window's tokens.
-        var quiet: Double? { Outage.quietTimes[self.refusals] }
+        package var quiet: Double? { Outage.quietTimes[self.refusals] }
 
         private enum CodingKeys: String, CodingKey { case since, first, latest, strikes, refusals }
     }
@@ -34,11 +42,11 @@ struct Outage: Codable, Sendable {
     private static let luckMax = 20
 
     /// The latest failure, unless a request has succeeded since.
-    private(set) var trouble: ProviderTrouble?
+    package private(set) var trouble: ProviderTrouble?
     private var firstFailure = 0.0
     private var lastFailure = 0.0
     /// When the newest request that has succeeded was sent.
-    var servedSent = 0.0
+    package var servedSent = 0.0
     /// The calls that have failed since, without a sign that they are at fault.
     private var failing: [String] = []
     private var downSince = 0.0
@@ -46,31 +54,35 @@ struct Outage: Codable, Sendable {
     /// The most strikes of a call that succeeded in the end. It is high for a provider that fails at random.
     private var luck = 0
 
-    var isDown: Bool { self.failing.count >= Self.failingMax }
-    var next: Double { self.isDown ? self.nextProbe : 0 }
+    package init() {}
 
-    mutating func send(at time: Double) {
+    package var isDown: Bool { self.failing.count >= Self.failingMax }
+    package var next: Double { self.isDown ? self.nextProbe : 0 }
+
+    package mutating func send(at time: Double) {
         let pause = (time - self.downSince) / Self.probesPerDowntime
         self.nextProbe = time + min(Self.probePauseMax, max(Self.probePauseMin, pause))
     }
 
     /// A failure must be recent, since the provider may be back although no call has tried it.
-    func hasLasted(_ wait: Double, since: Double, at now: Double) -> Bool {
+    package func hasLasted(_ wait: Double, since: Double, at now: Double) -> Bool {
         self.trouble != nil && wait > 0 && now - max(since, self.firstFailure) >= wait
             && now - self.lastFailure < Self.recentFailureTime
     }
 
     /// After a time without failures and without waiting calls.
-    mutating func rest() { (self.failing, self.luck) = ([], 0) }
+    package mutating func rest() { (self.failing, self.luck) = ([], 0) }
 
-    mutating func succeed(_ history: History, sent: Double) {
+    package mutating func succeed(_ history: History, sent: Double) {
         (self.servedSent, self.luck) = (max(self.servedSent, sent), max(self.luck, history.strikes, history.refusals))
         self.trouble = nil
         self.failing = []
     }
 
     /// Nil if the request is at fault.
-    mutating func fail(_ call: String, _ history: History, _ trouble: ProviderTrouble, sent: Double, at now: Double)
+    package mutating func fail(
+        _ call: String, _ history: History, _ trouble: ProviderTrouble, sent: Double, at now: Double
+    )
         -> History?
     {
         var history = history

@@ -1,5 +1,5 @@
 internal import MeshAPI
-internal import MeshCore
+package import MeshCore
 internal import MeshRuns
 internal import MeshStore
 internal import MeshWorkers
@@ -234,5 +234,15 @@ struct PacedCall: ProviderCall {
         self.failure = nil
         return ProviderBudget.Report(
             call: self.call, history: self.history, sent: sent, permit: permit, outcome: outcome)
+    }
+}
+
+extension RunRequest {
+    package mutating func suspectRequests(of earlier: RunHistory) {
+        let wasBlamed = earlier.steps.values.contains {
+            $0.start.kind != .agent && $0.end?.error?.details == PacedCall.blame
+        }
+        if wasBlamed { self.tags = self.tags ?? RunTags() }
+        self.tags?.isSuspect = wasBlamed ? true : nil
     }
 }

@@ -1,39 +1,41 @@
 internal import MeshAPI
-internal import MeshCore
+package import MeshCore
 internal import MeshRuns
-internal import MeshStore
+package import MeshStore
 
 /// Keeps a `ProviderBudget`, or the fact that an address has answered.
-struct ProviderActor: CommandActor {
+package struct ProviderActor: CommandActor {
     /// The service on each node that hears of a budget that is no longer free.
-    static let service = "providers"
+    package static let service = "providers"
     /// In milliseconds, from the latest change.
     private static let budgetLifetime: UInt64 = 86_400_000
     private static let answerLifetime: UInt64 = 90 * 86_400_000
 
-    enum Command: Codable, Sendable {
+    package enum Command: Codable, Sendable {
         case admit(ProviderBudget.Call, Outage.History, within: Double, ProviderBudget.Traffic?)
         case report(ProviderBudget.Report, ProviderBudget.Traffic?)
         case renew(ProviderBudget.Call)
         case noteAnswer, hasAnswered, readOutage, readTrouble, expire
     }
 
-    struct Answer: Codable, Sendable {
-        var admission: ProviderBudget.Admission?
-        var history: Outage.History?
-        var isFree = true
+    package struct Answer: Codable, Sendable {
+        package var admission: ProviderBudget.Admission?
+        package var history: Outage.History?
+        package var isFree = true
     }
 
     let members: @Sendable () -> [NodeID]
 
-    func isRead(_ command: Command) -> Bool {
+    package init(members: @escaping @Sendable () -> [NodeID]) { self.members = members }
+
+    package func isRead(_ command: Command) -> Bool {
         switch command {
         case .hasAnswered, .readOutage, .readTrouble: true
         case .admit, .report, .renew, .noteAnswer, .expire: false
         }
     }
 
-    func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
+    package func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         // A budget is learned again within seconds, so a release may change its format.
         var budget = (try? turn.load("budget")) ?? ProviderBudget()
         var answer = Answer()

@@ -1,27 +1,41 @@
 internal import MeshAPI
-internal import MeshRuns
+package import MeshRuns
 
 /// Decides when the calls to one endpoint, key and model may send their requests. Times are in milliseconds.
-struct ProviderBudget: Codable, Sendable {
-    struct Call: Codable, Sendable {
-        var id: String
-        var node: String
+package struct ProviderBudget: Codable, Sendable {
+    package struct Call: Codable, Sendable {
+        package var id: String
+        package var node: String
         /// Within a priority, the lanes take turns.
-        var lane: String
-        var priority = 0
+        package var lane: String
+        package var priority = 0
         /// Zero for a call that only `limits` delay.
-        var wait: Double
-        var limits: ProviderRequest.Limits?
-        var tokens = 0
-        var outputTokens: Int?
+        package var wait: Double
+        package var limits: ProviderRequest.Limits?
+        package var tokens = 0
+        package var outputTokens: Int?
+
+        package init(
+            id: String, node: String, lane: String, priority: Int = 0, wait: Double,
+            limits: ProviderRequest.Limits? = nil, tokens: Int = 0, outputTokens: Int? = nil
+        ) {
+            self.id = id
+            self.node = node
+            self.lane = lane
+            self.priority = priority
+            self.wait = wait
+            self.limits = limits
+            self.tokens = tokens
+            self.outputTokens = outputTokens
+        }
     }
 
-    struct Permit: Codable, Sendable {
-        var at: Double
+    package struct Permit: Codable, Sendable {
+        package var at: Double
         var tokens = 0.0
     }
 
-    enum Admission: Codable, Sendable {
+    package enum Admission: Codable, Sendable {
         case send(Permit, after: Double)
         /// `expected` is nil while the call waits for a slot.
         case ask(after: Double, expected: Double?, reason: String)
@@ -29,24 +43,34 @@ struct ProviderBudget: Codable, Sendable {
     }
 
     /// What a node has sent without permits.
-    struct Traffic: Codable, Sendable {
-        var count = 0
-        var since = 0.0
-        var servedSent = 0.0
+    package struct Traffic: Codable, Sendable {
+        package var count = 0
+        package var since = 0.0
+        package var servedSent = 0.0
+
+        package init() {}
     }
 
-    struct Report: Codable, Sendable {
-        enum Outcome: Codable, Sendable {
+    package struct Report: Codable, Sendable {
+        package enum Outcome: Codable, Sendable {
             case served(tokens: Int?, pause: Double?)
             case failed(ProviderTrouble)
             case ended
         }
 
-        var call: Call
-        var history: Outage.History
-        var sent: Double
-        var permit: Permit?
-        var outcome: Outcome
+        package var call: Call
+        package var history: Outage.History
+        package var sent: Double
+        package var permit: Permit?
+        package var outcome: Outcome
+
+        package init(call: Call, history: Outage.History, sent: Double, permit: Permit? = nil, outcome: Outcome) {
+            self.call = call
+            self.history = history
+            self.sent = sent
+            self.permit = permit
+            self.outcome = outcome
+        }
     }
 
     private struct Place: Codable, Sendable {
@@ -219,11 +243,13 @@ struct ProviderBudget: Codable, Sendable {
 }
 
 extension ProviderTrouble {
-    var reason: String { self.kind == .limited ? "its rate limit" : "an outage (\(self.cause))" }
+    package var reason: String { self.kind == .limited ? "its rate limit" : "an outage (\(self.cause))" }
 
-    static func audience(of record: RunRecord) -> String {
+    package static func audience(of record: RunRecord) -> String {
         digest(record.agent, record.owner ?? "", record.tags?.user ?? "")
     }
 
-    func words(for record: RunRecord) -> String? { self.audience == Self.audience(of: record) ? self.words : nil }
+    package func words(for record: RunRecord) -> String? {
+        self.audience == Self.audience(of: record) ? self.words : nil
+    }
 }

@@ -8,7 +8,7 @@ extension Cut {
     private static let effectBytesMax = 16_000
 
     /// Adds lines to the index, and makes room by shortening or removing the oldest.
-    mutating func list(_ lines: [Line], bytesMax: Int) {
+    package mutating func list(_ lines: [Line], bytesMax: Int) {
         for line in lines where line.skill == nil || !self.index.contains(where: { $0.skill == line.skill }) {
             self.index.append(line)
         }
@@ -65,7 +65,9 @@ extension Cut.Line {
     var bytes: Int { self.text.utf8.count + 1 }
 
     /// The name and the arguments.
-    var call: Substring { self.text[..<(self.text.firstRange(of: Self.arrow)?.lowerBound ?? self.text.endIndex)] }
+    package var call: Substring {
+        self.text[..<(self.text.firstRange(of: Self.arrow)?.lowerBound ?? self.text.endIndex)]
+    }
 
     var withoutResult: Cut.Line { self.replacingResult { _ in "(left out)" } }
 

@@ -4,35 +4,48 @@ package import MeshRuns
 /// Leaves the oldest rounds out of a model's requests, and says what they were. A stored format, like `JournalEntry`.
 ///
 /// A cut includes all earlier ones, so only the latest counts.
-struct Cut: Codable, Sendable {
+package struct Cut: Codable, Sendable {
     /// One tool call that the cut covers.
-    struct Line: Codable, Sendable {
-        var id: String?
+    package struct Line: Codable, Sendable {
+        package var id: String?
         var text: String
         /// The call was approved, or is marked `once`.
-        var isEffect: Bool?
+        package var isEffect: Bool?
         /// The call has loaded this skill, so the line stays.
-        var skill: String?
+        package var skill: String?
 
         private enum CodingKeys: String, CodingKey { case id, text, isEffect, skill }
     }
 
     /// The first exchange that it stands for. A window that begins at another one cannot use it.
-    var floor: Int
+    package var floor: Int
     /// The first message from which on all are shown.
-    var end: Place
+    package var end: Place
     /// From this exchange on, questions and answers are shown also before `end`.
-    var talkStart: Int
-    var summary = ""
-    var index: [Line] = []
+    package var talkStart: Int
+    package var summary = ""
+    package var index: [Line] = []
     /// How many calls have left the index.
     var unlisted = 0
     /// Limits each result of the round at `end`, if that round is too large as a whole.
-    var resultBytesMax: Int?
+    package var resultBytesMax: Int?
+
+    package init(
+        floor: Int, end: Place, talkStart: Int, summary: String = "", index: [Line] = [], unlisted: Int = 0,
+        resultBytesMax: Int? = nil
+    ) {
+        self.floor = floor
+        self.end = end
+        self.talkStart = talkStart
+        self.summary = summary
+        self.index = index
+        self.unlisted = unlisted
+        self.resultBytesMax = resultBytesMax
+    }
 
     private enum CodingKeys: String, CodingKey { case floor, end, talkStart, summary, index, unlisted, resultBytesMax }
 
-    func precedes(_ other: Cut) -> Bool { (self.end, self.talkStart) < (other.end, other.talkStart) }
+    package func precedes(_ other: Cut) -> Bool { (self.end, self.talkStart) < (other.end, other.talkStart) }
 
     /// It only lists the effects of the exchanges before a window.
     var coversNothing: Bool { self.end <= Place(exchange: self.floor, message: 0) }
@@ -76,7 +89,7 @@ extension ToolCall {
 
 extension String {
     /// The text between two UTF-8 offsets. An offset inside a character stands for the start of that character.
-    func slice(bytes range: Range<Int>) -> String {
+    package func slice(bytes range: Range<Int>) -> String {
         func index(_ offset: Int) -> String.Index {
             var index = self.utf8.index(self.startIndex, offsetBy: Swift.min(Swift.max(0, offset), self.utf8.count))
             while index < self.endIndex, UTF8.isContinuation(self.utf8[index]) {
@@ -87,10 +100,10 @@ extension String {
         return String(self.unicodeScalars[index(range.lowerBound)..<index(range.upperBound)])
     }
 
-    func start(bytes count: Int) -> String { self.slice(bytes: 0..<Swift.max(0, count)) }
+    package func start(bytes count: Int) -> String { self.slice(bytes: 0..<Swift.max(0, count)) }
 
     /// The start and the end of a text that has more than `bytesMax`. `gap` gets the offset of what is left out.
-    func shortened(to bytesMax: Int, gap: (Int) -> String) -> String {
+    package func shortened(to bytesMax: Int, gap: (Int) -> String) -> String {
         guard case let count = self.utf8.count, count > bytesMax else { return self }
         let head = self.start(bytes: bytesMax * 3 / 4)
         let short = head + gap(head.utf8.count) + self.slice(bytes: count - bytesMax / 4..<count)
@@ -100,7 +113,7 @@ extension String {
 
 extension ToolDescription {
     /// The tool that reads what a cut leaves out. `RecallTool` executes it.
-    static let recall = ToolDescription(
+    package static let recall = ToolDescription(
         name: "recall",
         description:
             "Finds older messages and tool results that are left out. Give query to search, or id to read one.",

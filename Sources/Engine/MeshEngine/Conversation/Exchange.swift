@@ -10,21 +10,27 @@ package struct Exchange: Codable, Sendable {
         package var before: Snapshot
         package var after: Snapshot
         /// Only of a retry: the session's files with its changes, since `after` lacks those of the turns in between.
-        var merged: Snapshot?
+        package var merged: Snapshot?
+
+        package init(before: Snapshot, after: Snapshot, merged: Snapshot? = nil) {
+            self.before = before
+            self.after = after
+            self.merged = merged
+        }
 
         private enum CodingKeys: String, CodingKey { case before, after, merged }
     }
 
     /// The size limit for the questions and answers that a large exchange also keeps in its entry.
-    private static let outlineBytesMax = 16 << 10
+    package static let outlineBytesMax = 16 << 10
 
     /// The id of its run. Nil in an entry that is a plain list of messages, and in the note of a rewind.
     package var run: String?
     package var messages: [ExchangeMessage]
     /// The latest cut of that run.
-    var cut: Cut?
+    package var cut: Cut?
     /// What that run's repairs leave out of this exchange and of earlier ones.
-    var omitted: [Omission]?
+    package var omitted: [Omission]?
     /// Its tool calls are steps of a worker, which not every reader of the session may see.
     package var isWorkers: Bool?
     /// Holds the messages of a large exchange. Until it is loaded, `messages` has only questions and answers, or nothing.
@@ -37,7 +43,7 @@ package struct Exchange: Codable, Sendable {
     private enum CodingKeys: String, CodingKey { case run, messages, cut, omitted, isWorkers, body, files }
 
     /// Reads an entry, which is an exchange or a plain list of chat messages. One that was emptied is an empty list.
-    init(entry: [UInt8], at position: Int) throws {
+    package init(entry: [UInt8], at position: Int) throws {
         if entry.first == UInt8(ascii: "[") {
             let messages = try JSON.decode([ChatMessage].self, from: entry)
             self.init(run: nil, messages: messages.map { ExchangeMessage($0) }.numbered(in: position))
@@ -51,19 +57,6 @@ package struct Exchange: Codable, Sendable {
     package var blobs: [String] {
         let files = self.messages.flatMap { $0.chat.files ?? [] }.compactMap { $0.location?.blob }
         return Set(files + [self.body?.id].compactMap(\.self)).sorted()
-    }
-
-    /// The entry, and the blob that its holder must claim.
-    package func stored(using actors: ActorClient) async throws -> (entry: [UInt8], body: Blob?) {
-        var exchange = self
-        exchange.body = nil
-        let bytes = JSON.encode(exchange.messages)
-        if bytes.count > AgentLimits.inlineBytesMax {
-            exchange.body = try await actors.writeBlob(bytes)
-            exchange.messages.removeAll { !$0.isTalk }
-            if JSON.encode(exchange.messages).count > Self.outlineBytesMax { exchange.messages = [] }
-        }
-        return (JSON.encode(exchange), exchange.body)
     }
 }
 
@@ -109,7 +102,7 @@ package struct ExchangeMessage: Codable, Sendable {
     }
 
     /// A tool's result belongs to the message before it.
-    var isResult: Bool { self.chat.role == .tool || self.mark == .report }
+    package var isResult: Bool { self.chat.role == .tool || self.mark == .report }
 }
 
 /// Where a message stands in a conversation. Positions are never reused. A stored format, like `JournalEntry`.
@@ -147,7 +140,7 @@ extension [ExchangeMessage] {
     }
 
     /// Each round is one message and the results that follow it.
-    var rounds: [[ExchangeMessage]] {
+    package var rounds: [[ExchangeMessage]] {
         self.reduce(into: []) { rounds, message in
             if !message.isResult || rounds.isEmpty { rounds.append([]) }
             rounds[rounds.count - 1].append(message)
@@ -164,7 +157,7 @@ extension [ExchangeMessage] {
     }
 
     /// Providers repeat or omit the ids of tool calls, and refuse a conversation in which they do.
-    var withUniqueIDs: [ExchangeMessage] {
+    package var withUniqueIDs: [ExchangeMessage] {
         var messages = self
         var used = Set([""])
         var open: [(old: String, new: String)] = []
@@ -194,7 +187,22 @@ extension [ChatMessage] {
         }
     }
 
-    func lastExchanges(_ count: Int) -> [ChatMessage] {
+    package func lastExchanges(_ count: Int) -> [ChatMessage] {
         Array(self[(self.indices.filter { self[$0].role == .user }.suffix(count).first ?? self.endIndex)...])
     }
+}
+
+/// What a session needs to know about an entry that it gets. It waits in mailboxes, so it is a stored format.
+package struct EntryChange: Codable, Sendable {
+    /// The blob with the entry's messages, which the session claims.
+    package var body: Blob?
+    /// The position of the entry that gives way to it, and the ids of the blobs that go with that.
+    package var replaces: Int?
+    package var releases: [String]?
+    /// The start of its first question.
+    package var opening: String?
+
+    package init(body: Blob?) { self.body = body }
+
+    private enum CodingKeys: String, CodingKey { case body, replaces, releases, opening }
 }

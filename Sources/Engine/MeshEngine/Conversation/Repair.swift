@@ -2,8 +2,8 @@ internal import MeshAPI
 internal import MeshRuns
 
 /// A part of a conversation that requests leave out because a provider has refused it. A stored format, like `JournalEntry`.
-struct Omission: Codable, Hashable, Sendable {
-    enum Part: String, Codable, Sendable {
+package struct Omission: Codable, Hashable, Sendable {
+    package enum Part: String, Codable, Sendable {
         /// What the message says, with its files or the arguments of its calls.
         case content
         /// All of an effect's result but its start and its end.
@@ -21,14 +21,22 @@ struct Omission: Codable, Hashable, Sendable {
     private static let textNote = "[This text is left out, because the model's provider has refused a request with it.]"
     private static let identifierBytesMax = 64
 
-    var part: Part
-    var place: Place
+    package var part: Part
+    package var place: Place
     /// The id of the message's call. A run's own messages get other places in its exchange, and are found by this.
-    var call: String?
+    package var call: String?
     /// The index among the message's files.
     var file: Int?
     /// The message is the result of an effect, or has the call of one.
     var isEffect: Bool?
+
+    package init(part: Part, place: Place, call: String? = nil, file: Int? = nil, isEffect: Bool? = nil) {
+        self.part = part
+        self.place = place
+        self.call = call
+        self.file = file
+        self.isEffect = isEffect
+    }
 
     private enum CodingKeys: String, CodingKey { case part, place, call, file, isEffect }
 
@@ -85,15 +93,20 @@ struct Omission: Codable, Hashable, Sendable {
 }
 
 /// What was left out of the request that a model has answered. A stored format, like `JournalEntry`.
-struct Repair: Codable, Sendable {
-    var omissions: [Omission]
+package struct Repair: Codable, Sendable {
+    package var omissions: [Omission]
     /// The places before this exchange are the session's. Later ones mean something only in the step's own transcript.
-    var sessionEnd: Int
+    package var sessionEnd: Int
+
+    package init(omissions: [Omission], sessionEnd: Int) {
+        self.omissions = omissions
+        self.sessionEnd = sessionEnd
+    }
 
     private enum CodingKeys: String, CodingKey { case omissions, sessionEnd }
 
     /// The omissions that later runs of the session can use, given the messages of this run's exchange.
-    func omissions(beside messages: [ExchangeMessage]) -> [Omission] {
+    package func omissions(beside messages: [ExchangeMessage]) -> [Omission] {
         self.omissions.filter { $0.part != .cut && $0.part != .recalled }.compactMap { omission in
             guard omission.place.exchange >= self.sessionEnd else { return omission }
             guard let message = self.message(of: omission, in: messages) else { return nil }
@@ -113,13 +126,13 @@ struct Repair: Codable, Sendable {
 
 extension ExchangeMessage {
     /// Tells a call from its result, which have the same id.
-    var callReference: String? {
+    package var callReference: String? {
         self.chat.toolCallID.map { "result:" + $0 } ?? self.chat.toolCalls?.first.map { "call:" + $0.id }
     }
 }
 
 extension Transcript {
-    mutating func omit(_ omissions: [Omission]) {
+    package mutating func omit(_ omissions: [Omission]) {
         for omission in omissions {
             switch omission.part {
             case .recalled: self.recalled = ""

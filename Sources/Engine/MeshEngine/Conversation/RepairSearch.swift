@@ -1,10 +1,10 @@
-internal import MeshAPI
+package import MeshAPI
 internal import MeshRuns
 
 /// Chooses what to leave out of a request that a provider has refused, the smallest part first.
 ///
 /// A part that a refusal names stays out. A guess is taken back before the next one, so it costs nothing if it is wrong.
-struct RepairSearch {
+package struct RepairSearch {
     static let repairsMax = 3
 
     private let transcript: Transcript
@@ -16,7 +16,7 @@ struct RepairSearch {
     private var named: [Omission] = []
     private var tried: [[Omission]] = []
 
-    init(in transcript: Transcript, view: Transcript.View, effects: Set<String>, hasWorkspace: Bool) {
+    package init(in transcript: Transcript, view: Transcript.View, effects: Set<String>, hasWorkspace: Bool) {
         self.transcript = transcript
         self.view = view
         self.effects = effects
@@ -24,7 +24,7 @@ struct RepairSearch {
     }
 
     /// What to leave out after this refusal of the latest request. Nil if no further repair can help.
-    mutating func next(after refusal: Refusal) -> [Omission]? {
+    package mutating func next(after refusal: Refusal) -> [Omission]? {
         guard self.tried.count < Self.repairsMax else { return nil }
         let layout = self.transcript.omitting(self.tried.last ?? []).layout(in: self.view)
         let shown = self.transcript.shownMessages
@@ -141,10 +141,10 @@ struct RepairSearch {
 
 extension Transcript {
     /// The model has answered a request of this run.
-    var hasReply: Bool { self.own.contains { $0.chat.role == .assistant } }
+    package var hasReply: Bool { self.own.contains { $0.chat.role == .assistant } }
 
     /// The session's latest run has failed because a provider has refused its request.
-    var followsRefusal: Bool {
+    package var followsRefusal: Bool {
         let codes: [AgentError.Code] = [
             .modelRequestRejected, .modelContentFiltered, .modelUnsupportedInput, .modelAllProvidersFailed,
         ]
@@ -153,7 +153,7 @@ extension Transcript {
         }
     }
 
-    func omitting(_ omissions: [Omission]) -> Transcript {
+    package func omitting(_ omissions: [Omission]) -> Transcript {
         var transcript = self
         transcript.omit(omissions)
         return transcript

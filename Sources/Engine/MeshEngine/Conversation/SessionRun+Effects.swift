@@ -1,6 +1,3 @@
-internal import MeshAPI
-internal import MeshRuns
-
 // The effects of the exchanges that have left a window. Each run hands their list on to the next, in its cut.
 extension SessionRun {
     /// A cut that leaves out nothing from `first` on, and lists the effects before it.
@@ -34,11 +31,5 @@ extension SessionRun {
         var cut = Cut(floor: floor, end: end, talkStart: first)
         cut.list(lines, bytesMax: Transcript.indexBytesMax)
         return cut
-    }
-}
-
-extension Transcript {
-    func effectLines(for messages: [ExchangeMessage]) -> [Cut.Line] {
-        Self.lines(for: messages.map(self.repaired), effects: []).filter { $0.isEffect == true }
     }
 }

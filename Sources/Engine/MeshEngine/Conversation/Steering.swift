@@ -88,14 +88,6 @@ struct Steering {
     }
 }
 
-extension RunHistory.Step {
-    /// Nil unless it is a model's step that has succeeded.
-    var reply: ModelStep.Reply? {
-        guard self.start.kind == .model, self.start.node == nil, let result = self.end?.result else { return nil }
-        return try? JSON.decode(ModelStep.Reply.self, from: result.bytes)
-    }
-}
-
 extension RunStart {
     /// A turn has no way to obey the other options of a run.
     var canSteer: Bool {

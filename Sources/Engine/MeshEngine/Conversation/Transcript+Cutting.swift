@@ -1,28 +1,28 @@
-internal import MeshRuns
+package import MeshRuns
 
 // Where to cut. Cuts are seldom and deep, because a provider's cache holds only until the next one.
 extension Transcript {
     /// Percentages of the free room, which is what the parts that are never cut leave of the model's room.
-    enum Share {
+    package enum Share {
         /// A cut is due above this.
-        static let full = 80
+        package static let full = 80
         /// What a cut leaves of the rounds, and how much of that questions and answers may take from tool calls.
         static let (rounds, talk) = (24, 18)
         /// The model is working on the newest round, or on a follow-up to the newest answer. They stay up to this.
         static let newest = 60
-        static let summary = 10
-        static let index = 6
+        package static let summary = 10
+        package static let index = 6
         /// Of the room that the other fixed parts leave. Above it, the oldest loaded skills give way.
         static let skills = 75
     }
 
-    static let summaryBytesMax = 16_000
-    static let indexBytesMax = 8_000
+    package static let summaryBytesMax = 16_000
+    package static let indexBytesMax = 8_000
     /// So that the model still sees what it has asked for.
     private static let resultBytesMin = 128
 
     /// The weight of what no cut removes.
-    func fixedWeight(of template: ChatRequest) -> Int {
+    package func fixedWeight(of template: ChatRequest) -> Int {
         var request = template
         request.messages = self.opening + self.recalledMessages + self.own.filter(self.isPinned).map(\.chat)
         return request.weight
@@ -31,7 +31,7 @@ extension Transcript {
     /// The next cut, still with the summary and the index of the last. It leaves about 40% of `free`.
     ///
     /// The newest round comes first, then earlier questions and answers, and then the other rounds, newest first.
-    func cut(toFit free: Int, in view: View) -> Cut {
+    package func cut(toFit free: Int, in view: View) -> Cut {
         func weight(_ messages: [ExchangeMessage]) -> Int { messages.reduce(0) { $0 + $1.chat.weight } }
         var rounds = self.shown(in: view).messages.filter { !self.isPinned($0) }.rounds
         var cut = self.cut(at: self.nextPlace, talkStart: self.position)
@@ -83,7 +83,7 @@ extension Transcript {
     /// The cut without the oldest loaded skills, which the model can load again. Nil if they all have room.
     ///
     /// The last one goes only after a refusal, and only if an earlier run has loaded it. This run would load it again.
-    func cut(unloadingSkillsFor template: ChatRequest, in view: View, wasRefused: Bool) -> Cut? {
+    package func cut(unloadingSkillsFor template: ChatRequest, in view: View, wasRefused: Bool) -> Cut? {
         guard let room = view.room, var cut = self.cut else { return nil }
         func bytes(_ line: Cut.Line) -> Int? { line.skill.flatMap { self.skills[$0]?.utf8.count } }
         let loaded = cut.index.indices.filter { bytes(cut.index[$0]) != nil }
@@ -104,7 +104,7 @@ extension Transcript {
     }
 
     /// The cut that leaves the last `kept` exchanges, if more than `limit` are shown.
-    func cut(keeping kept: Int, above limit: Int) -> Cut? {
+    package func cut(keeping kept: Int, above limit: Int) -> Cut? {
         let positions = Set(self.earlier.filter(self.shows).map(\.place.exchange)).sorted()
         guard positions.count > limit else { return nil }
         let start = positions.suffix(kept).first ?? self.position
@@ -120,20 +120,20 @@ extension Transcript {
             index: self.cut?.index ?? [], unlisted: self.cut?.unlisted ?? 0)
     }
 
-    func applying(_ cut: Cut) -> Transcript {
+    package func applying(_ cut: Cut) -> Transcript {
         var transcript = self
         transcript.cut = cut
         return transcript
     }
 
     /// The messages that are shown now, and no longer after the cut.
-    func covered(by cut: Cut) -> [ExchangeMessage] {
+    package func covered(by cut: Cut) -> [ExchangeMessage] {
         let next = self.applying(cut)
         return (self.earlier + self.own).filter { self.shows($0) && !next.shows($0) }.map(self.repaired)
     }
 
     /// The lines for the index. `effects` has the ids of this run's calls that were approved or are marked `once`.
-    static func lines(for covered: [ExchangeMessage], effects: Set<String>) -> [Cut.Line] {
+    package static func lines(for covered: [ExchangeMessage], effects: Set<String>) -> [Cut.Line] {
         covered.rounds.flatMap { round -> [Cut.Line] in
             // The note of a rewind is a list of effects.
             guard round[0].mark != .note else {
@@ -151,7 +151,7 @@ extension Transcript {
     }
 
     /// What the summarizer reads, in at most about `bytesMax`. The longest messages are shortened first.
-    func text(toSummarize covered: [ExchangeMessage], bytesMax: Int) -> String {
+    package func text(toSummarize covered: [ExchangeMessage], bytesMax: Int) -> String {
         // The user's messages stay in the request, but the work after them makes no sense without them.
         let latest = Dictionary(covered.map { ($0.place.exchange, $0.place) }, uniquingKeysWith: max)
         let places = Set(covered.map(\.place))
@@ -186,5 +186,11 @@ extension Transcript {
         }
         let gap = " … "
         return (head + lines.map { $0.shortened(to: limit - gap.utf8.count - 1) { _ in gap } }).joined(separator: "\n")
+    }
+}
+
+extension Transcript {
+    package func effectLines(for messages: [ExchangeMessage]) -> [Cut.Line] {
+        Self.lines(for: messages.map(self.repaired), effects: []).filter { $0.isEffect == true }
     }
 }

@@ -9,7 +9,7 @@ extension Transcript {
         + "the list of calls before you act on it.]"
 
     /// The tools whose calls in the newest round only repeat earlier ones.
-    var repeatedTools: [String] {
+    package var repeatedTools: [String] {
         let own = self.shownMessages.filter { $0.place.exchange == self.position }
         let counts = Self.repeats(in: own)
         guard !counts.isEmpty else { return [] }

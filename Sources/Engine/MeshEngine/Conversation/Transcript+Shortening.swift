@@ -9,7 +9,7 @@ extension Transcript {
     private static let fileWeight = 4_000
 
     /// Halves the larger of the earlier exchanges and this run's tool results.
-    mutating func repeatShortening() {
+    package mutating func repeatShortening() {
         // A cut of what is left would not stand for the whole session.
         self.isSessions = false
         let starts = self.earlier.indices.filter { self.earlier[$0].chat.role == .user } + [self.earlier.count]

@@ -4,13 +4,18 @@ package import MeshRuns
 /// A model's conversation with its latest cut. All of its functions are pure; `ContextManager` has the effects.
 package struct Transcript: Sendable {
     /// How a request shows the conversation.
-    struct View {
+    package struct View {
         /// The largest weight that the model takes, if that is known.
-        var room: Int?
-        var mayRecall: Bool
+        package var room: Int?
+        package var mayRecall: Bool
+
+        package init(room: Int? = nil, mayRecall: Bool) {
+            self.room = room
+            self.mayRecall = mayRecall
+        }
 
         /// Between an eighth and a quarter of the room. A power of two stays the same while the estimate moves.
-        var resultBytesMax: Int {
+        package var resultBytesMax: Int {
             self.room.map { 1 << (Int.bitWidth - 1 - max(256, $0 / 4).leadingZeroBitCount) } ?? .max
         }
     }
@@ -21,30 +26,30 @@ package struct Transcript: Sendable {
     /// The instructions of a workspace's AGENTS.md, which have a user's authority.
     package var guidance = ""
     /// Those of all skills that the model can load, by their names.
-    var skills: [String: String] = [:]
+    package var skills: [String: String] = [:]
     /// Memory and knowledge. They follow the history, so that the start of the request stays the same between turns.
     package var recalled = ""
     /// The summary that the system prompt has already.
     package var placedSummary = ""
     /// Those of the run's input, until the next message takes them.
     package var files: [ChatFile] = []
-    var earlier: [ExchangeMessage] = []
-    var own: [ExchangeMessage] = []
+    package var earlier: [ExchangeMessage] = []
+    package var own: [ExchangeMessage] = []
     /// The exchanges of the session that the model may see or recall. Those that a caller has supplied follow them.
-    var session = 0..<0
+    package var session = 0..<0
     /// The position of `own`.
-    var position = 0
-    var cut: Cut?
+    package var position = 0
+    package var cut: Cut?
     /// The cut was made in the current model step, so no provider has taken it yet.
-    var isCutNew = false
+    package var isCutNew = false
     /// What repairs leave out of each message.
     var omitted: [Place: [Omission]] = [:]
     /// The key of the latest model step that has executed with it, as opposed to being replayed.
-    var executedStep: String?
+    package var executedStep: String?
     /// The weight of the last request that the model has refused.
-    var refusedWeight: Int?
+    package var refusedWeight: Int?
     /// It has the session's exchanges and no others, so later turns can use its cuts.
-    var isSessions = false
+    package var isSessions = false
 
     package init() {}
 
@@ -97,7 +102,7 @@ package struct Transcript: Sendable {
         for message in messages { self.append(ExchangeMessage(message)) }
     }
 
-    mutating func append(_ message: ExchangeMessage) {
+    package mutating func append(_ message: ExchangeMessage) {
         var message = message
         message.place = self.nextPlace
         self.own.append(message)
@@ -128,7 +133,7 @@ package struct Transcript: Sendable {
         }
     }
 
-    var nextPlace: Place { Place(exchange: self.position, message: self.own.count) }
+    package var nextPlace: Place { Place(exchange: self.position, message: self.own.count) }
 
     /// No cut removes what the user has said in this run.
     func isPinned(_ message: ExchangeMessage) -> Bool {
@@ -142,10 +147,10 @@ package struct Transcript: Sendable {
     }
 
     /// The messages that the cut has left, as they were written.
-    var shownMessages: [ExchangeMessage] { (self.earlier + self.own).filter(self.shows) }
+    package var shownMessages: [ExchangeMessage] { (self.earlier + self.own).filter(self.shows) }
 
     /// The messages that the cut has left, without what was refused, and with the results that are too large shortened.
-    func shown(in view: View) -> (messages: [ExchangeMessage], isWhole: Bool) {
+    package func shown(in view: View) -> (messages: [ExchangeMessage], isWhole: Bool) {
         var messages = self.shownMessages.map(self.repaired)
         let isRepaired = messages.contains { message in
             self.omitted[message.place]?.contains { $0.part == .content || $0.part == .details } == true
@@ -176,7 +181,7 @@ package struct Transcript: Sendable {
     }
 
     /// Gives the request its messages, and the tool `recall` if something is left out.
-    func request(_ template: ChatRequest, in view: View) -> ChatRequest {
+    package func request(_ template: ChatRequest, in view: View) -> ChatRequest {
         let (shown, isWhole) = self.shown(in: view)
         var request = template
         request.messages = self.layout(of: shown, in: view).map(\.chat)
@@ -185,7 +190,7 @@ package struct Transcript: Sendable {
     }
 
     /// The messages of a request. Those that are part of the conversation have their place.
-    func layout(in view: View) -> [(chat: ChatMessage, place: Place?)] {
+    package func layout(in view: View) -> [(chat: ChatMessage, place: Place?)] {
         self.layout(of: self.shown(in: view).messages, in: view)
     }
 

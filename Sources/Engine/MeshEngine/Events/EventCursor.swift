@@ -1,29 +1,34 @@
-internal import MeshCore
+package import MeshCore
 
 /// How far a reader has come in the events of a run and its open children.
 ///
 /// As text, runs are separated by `_`. Each is `ID.ENTRIES`, followed by `~STEP.ITEM.BYTES` for each step that is streaming.
-struct EventCursor: Equatable, Sendable {
-    struct Run: Equatable, Sendable {
+package struct EventCursor: Equatable, Sendable {
+    package struct Run: Equatable, Sendable {
         /// Journal entries whose events were delivered.
-        var entries = 0
+        package var entries = 0
         /// By the journal index of the step's start, which identifies one execution of it.
-        var steps: [Int: Step] = [:]
+        package var steps: [Int: Step] = [:]
     }
 
-    struct Step: Equatable, Sendable {
+    package struct Step: Equatable, Sendable {
         /// The position of the next item in the `LiveStep`.
-        var item = 0
+        package var item = 0
         /// The length of the text that was delivered and not withdrawn.
-        var bytes = 0
+        package var bytes = 0
+
+        package init(item: Int = 0, bytes: Int = 0) {
+            self.item = item
+            self.bytes = bytes
+        }
     }
 
     private static let idLength = 10
     private var runs: [Substring: Run] = [:]
 
-    init() {}
+    package init() {}
 
-    init(_ text: String, of id: String) throws(MeshError) {
+    package init(_ text: String, of id: String) throws(MeshError) {
         let invalid = MeshError(
             .invalidArgument, "'\(text.prefix(64))' is not the id of an event of run \(id)",
             hint: "send the id of the last event that you received, or none to start from the beginning")
@@ -41,14 +46,14 @@ struct EventCursor: Equatable, Sendable {
         guard self.runs[id.prefix(Self.idLength)] != nil else { throw invalid }
     }
 
-    subscript(id: String) -> Run {
+    package subscript(id: String) -> Run {
         get { self.runs[id.prefix(Self.idLength)] ?? Run() }
         set { self.runs[id.prefix(Self.idLength)] = newValue }
     }
 
-    mutating func remove(_ id: String) { self.runs[id.prefix(Self.idLength)] = nil }
+    package mutating func remove(_ id: String) { self.runs[id.prefix(Self.idLength)] = nil }
 
-    var text: String {
+    package var text: String {
         self.runs.sorted { $0.key < $1.key }.map { id, run in
             run.steps.sorted { $0.key < $1.key }.reduce("\(id).\(run.entries)") {
                 $0 + "~\($1.key).\($1.value.item).\($1.value.bytes)"

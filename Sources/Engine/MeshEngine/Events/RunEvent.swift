@@ -18,6 +18,19 @@ public struct RunEvent: Sendable {
         @Nullable public var step: String?
         public var data: JSONValue
 
+        package init(
+            run: String, agent: String, parentRun: String? = nil, parentAgent: String? = nil, attempt: Int,
+            step: String? = nil, data: JSONValue
+        ) {
+            self.run = run
+            self.agent = agent
+            self.parentRun = parentRun
+            self.parentAgent = parentAgent
+            self.attempt = attempt
+            self.step = step
+            self.data = data
+        }
+
         private enum CodingKeys: String, CodingKey {
             case run, agent, attempt, step, data
             case parentRun = "parent_run"
@@ -32,40 +45,16 @@ public struct RunEvent: Sendable {
     /// It is of a run that continues the one whose events were asked for.
     package var isOfSuccessor = false
 
+    package init(kind: Kind, cursor: String, body: Body, isOfSuccessor: Bool = false) {
+        self.kind = kind
+        self.cursor = cursor
+        self.body = body
+        self.isOfSuccessor = isOfSuccessor
+    }
+
     /// Whether it is of the run that is being followed or of a successor, and not of a child.
     package func isOwn(of run: String) -> Bool { self.body.run == run || self.isOfSuccessor }
 
     /// The end of a run that continues as a new one.
     package var isHandover: Bool { self.kind == .completed && self.body.data["continued_as"]?.string != nil }
-}
-
-/// The events of a run and its descendants, from a position.
-public struct RunEvents: Sendable {
-    let service: AgentService
-    let id: String
-    let cursor: EventCursor
-    /// The run that was asked for, if the events go on with its successors.
-    var followed: String?
-
-    /// Delivers batches until the run has ended. An empty batch comes at least every few seconds.
-    public func read(_ deliver: ([RunEvent]) async throws -> Void) async throws {
-        var next = String?.some(self.id)
-        var cursor = self.cursor
-        while let id = next {
-            var reader = EventReader(service: self.service, root: id, cursor: cursor)
-            try await reader.read { all in
-                let batch = self.service.caller.browser == nil ? all : all.filter { $0.isForBrowser(following: id) }
-                guard self.followed ?? id != id else { return try await deliver(batch) }
-                try await deliver(
-                    batch.map {
-                        RunEvent(
-                            kind: $0.kind, cursor: id + ":" + $0.cursor, body: $0.body, isOfSuccessor: $0.body.run == id
-                        )
-                    })
-            }
-            guard self.followed != nil else { return }
-            next = try await reader.successor()
-            cursor = EventCursor()
-        }
-    }
 }

@@ -1,12 +1,13 @@
 internal import MeshAPI
 package import MeshCore
-internal import MeshStore
+package import MeshStore
 
 /// The root of the slot index, which lists the runs whose record has a `slot` and no `order`. It knows which pages
 /// still have runs. A new run is listed by `RunIndex` instead.
 ///
 /// A run keeps its own entry up to date in the `IndexPageActor` of its slot.
 package struct IndexActor: CommandActor {
+    package init() {}
     package enum Command: Codable, Sendable {
         /// Gives a run the next slot. Nothing sends it, but a stored mailbox may hold it.
         case add(run: String)
@@ -20,9 +21,9 @@ package struct IndexActor: CommandActor {
     /// One listing looks at no more pages than this.
     package static let pagesPerRead = 64
 
-    func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
+    package func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
 
-    func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
+    package func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         switch command {
         case .add(let run):
             guard SystemPath.isSegment(run) else { return }
@@ -43,6 +44,7 @@ package struct IndexActor: CommandActor {
 
 /// Holds the entries of `IndexActor.slotsPerPage` consecutive slots.
 package struct IndexPageActor: CommandActor {
+    package init() {}
     package enum Command: Codable, Sendable {
         /// Nil removes the entry for good.
         case put(slot: Int, entry: IndexEntry?)
@@ -55,9 +57,9 @@ package struct IndexPageActor: CommandActor {
         package var run: String
     }
 
-    func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
+    package func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
 
-    func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
+    package func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         switch command {
         case .put(let slot, let entry?): turn.store(entry, as: "s\(slot)")
         case .put(let slot, nil):

@@ -1,31 +1,29 @@
-internal import MeshAPI
-internal import MeshCore
-internal import MeshRuns
-internal import MeshWorkers
+package import MeshRuns
+package import MeshWorkers
 
 /// A run in an index. A stored format, like `JournalEntry`.
 package struct IndexEntry: Codable, Equatable, Sendable {
-    var run: String
-    var agent: String
+    package var run: String
+    package var agent: String
     var session: String?
     /// Nil while the run is open.
-    var end: RunStatus?
+    package var end: RunStatus?
     var owner: String?
     /// The rest is missing from the slot index. The status is that of an open run.
-    var status: RunStatus?
-    var version: String?
+    package var status: RunStatus?
+    package var version: String?
     /// Only of an open run.
-    var release: ReleaseID?
-    var isStalled: Bool?
+    package var release: ReleaseID?
+    package var isStalled: Bool?
     /// See `terms(labels:user:namespace:)`. A child also has its parent's id here.
     var terms: [String]?
-    var changed: UInt64?
+    package var changed: UInt64?
     /// It continues a run, or is a later turn of a protocol's task.
-    var isSequel: Bool?
+    package var isSequel: Bool?
     /// The parent, as in `RunFilter`. Nil if the entry does not say whether the run has one.
-    var parent: String?
+    package var parent: String?
     /// Only of an open run; see `RunParent`.
-    var above: [String]?
+    package var above: [String]?
 
     private enum CodingKeys: String, CodingKey {
         case run, agent, session, end, owner, status, version, isStalled, terms, changed, isSequel, parent, above,
@@ -42,9 +40,9 @@ package struct IndexEntry: Codable, Equatable, Sendable {
 }
 
 extension RunRecord {
-    var shelf: RunLists.Shelf { self.parent != nil && self.summary != nil ? .children : .main }
+    package var shelf: RunLists.Shelf { self.parent != nil && self.summary != nil ? .children : .main }
 
-    func indexEntry(of run: String) -> IndexEntry {
+    package func indexEntry(of run: String) -> IndexEntry {
         var entry = self.slotEntry(of: run)
         entry.status = self.open.map { self.attempts == 0 ? .pending : $0.questions == nil ? .running : .inputRequired }
         entry.version = self.code?.name
@@ -61,7 +59,7 @@ extension RunRecord {
     }
 
     /// Whether a later record of this run has the same `indexEntry`, without the cost of its digests.
-    func isIndexed(like later: RunRecord) -> Bool {
+    package func isIndexed(like later: RunRecord) -> Bool {
         self.status == later.status && self.attempts == later.attempts && self.code == later.code
             && (self.open == nil) == (later.open == nil) && self.open?.questions == later.open?.questions
             && (self.open?.stall == nil) == (later.open?.stall == nil) && self.tags == later.tags
@@ -69,9 +67,15 @@ extension RunRecord {
     }
 
     /// Its entry in the slot index; see `IndexActor`.
-    func slotEntry(of run: String) -> IndexEntry {
+    package func slotEntry(of run: String) -> IndexEntry {
         IndexEntry(
             run: run, agent: self.agent, session: self.session, end: self.status.isFinal ? self.status : nil,
             owner: self.owner)
+    }
+}
+
+extension RunRecord {
+    package var isSequel: Bool {
+        self.lineage?.continuedFrom != nil || self.parent == nil && self.tags?.labels?[ReservedNames.taskLabel] != nil
     }
 }

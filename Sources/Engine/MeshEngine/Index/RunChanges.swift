@@ -1,6 +1,5 @@
 package import MeshAPI
 package import MeshCore
-internal import MeshRuns
 
 /// A run, and when its status last changed.
 package struct RunChange: Codable, Comparable, Sendable {
@@ -60,11 +59,5 @@ package struct RunChanges: PartitionQuery {
         RunChangeList(
             changes: Array(lists.flatMap(\.changes).sorted(by: >).prefix(self.count)),
             total: lists.reduce(0) { $0 + $1.total })
-    }
-}
-
-extension RunRecord {
-    package var isSequel: Bool {
-        self.lineage?.continuedFrom != nil || self.parent == nil && self.tags?.labels?[ReservedNames.taskLabel] != nil
     }
 }

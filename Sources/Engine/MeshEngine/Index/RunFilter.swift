@@ -39,13 +39,13 @@ public struct RunFilter: Codable, Equatable, Sendable {
         self.status = status
     }
 
-    var terms: [String] {
+    package var terms: [String] {
         (self.actor.map { [IndexEntry.term(ofActor: $0)] } ?? [])
             + IndexEntry.terms(labels: self.labels, user: self.user, namespace: self.namespace)
     }
 
     /// The filter of the slot index. An open entry may have any status, since that index lags behind its runs.
-    func mayMatch(_ entry: IndexEntry) -> Bool {
+    package func mayMatch(_ entry: IndexEntry) -> Bool {
         entry.agent == self.agent ?? entry.agent && entry.session == self.session ?? entry.session
             && (self.owner == nil || entry.owner == self.owner)
             && (entry.end == nil || entry.end == self.status ?? entry.end && self.isOpen != true)

@@ -3,15 +3,15 @@ internal import MeshAPI
 /// A Bloom filter of every three consecutive bytes in a run's input, output and error, in lower case and NFC.
 ///
 /// A search reads only the runs whose sketch may contain its words. This is a stored format.
-struct WordSketch {
+package struct WordSketch {
     private static let sizes = 16...4_096
 
     private(set) var bytes: [UInt8]
 
-    init(stored bytes: some Sequence<UInt8>) { self.bytes = Array(bytes) }
+    package init(stored bytes: some Sequence<UInt8>) { self.bytes = Array(bytes) }
 
     /// Nil if a value is in a blob or in a step's text only. A search reads every run without a sketch.
-    init?(accepted entry: [UInt8]?, end: RunEnd) {
+    package init?(accepted entry: [UInt8]?, end: RunEnd) {
         guard let entry, case .accepted(let input, _, nil)? = try? JSON.decode(JournalEntry.self, from: entry),
             end.blob == nil, end.outputStep == nil || end.output != nil
         else { return nil }
@@ -23,11 +23,11 @@ struct WordSketch {
     }
 
     /// What `mayContain` takes for these words.
-    static func hashes(of words: [String]) -> [Int] {
+    package static func hashes(of words: [String]) -> [Int] {
         words.flatMap { Self.hashes(in: Self.composed($0.lowercased())) }
     }
 
-    func mayContain(_ hashes: [Int]) -> Bool {
+    package func mayContain(_ hashes: [Int]) -> Bool {
         self.bytes.isEmpty || hashes.allSatisfy { self.bytes[($0 >> 3) % self.bytes.count] & (1 << ($0 & 7)) != 0 }
     }
 

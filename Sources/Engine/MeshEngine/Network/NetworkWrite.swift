@@ -5,12 +5,20 @@ internal import MeshAPI
 /// The journal gets it before the server does, and again with the status of the answer.
 package struct NetworkWrite: Codable, Sendable {
     /// From 0 within its step.
-    var number: Int
-    var method: String
-    var url: String
+    package var number: Int
+    package var method: String
+    package var url: String
     /// What a push updates.
-    var branches: [String]?
-    var status: Int?
+    package var branches: [String]?
+    package var status: Int?
+
+    package init(number: Int, method: String, url: String, branches: [String]? = nil, status: Int? = nil) {
+        self.number = number
+        self.method = method
+        self.url = url
+        self.branches = branches
+        self.status = status
+    }
 
     private enum CodingKeys: String, CodingKey { case number, method, url, branches, status }
 
@@ -31,7 +39,7 @@ extension [NetworkWrite] {
     private static let noteTitle = "network writes: "
 
     /// A repeated or late entry never takes a status away.
-    mutating func add(_ write: NetworkWrite) {
+    package mutating func add(_ write: NetworkWrite) {
         guard let index = self.firstIndex(where: { $0.number == write.number }) else {
             return self.insert(write, at: self.count { $0.number < write.number })
         }
@@ -39,7 +47,7 @@ extension [NetworkWrite] {
     }
 
     /// What a model is told. If not all fit, the pushes and those without an answer come first.
-    var note: String {
+    package var note: String {
         var texts = self.map(\.text)
         if texts.reduce(0, { $0 + $1.utf8.count }) > Self.noteBytesMax {
             let places = EffectRank.places(in: texts, bytesMax: Self.noteBytesMax)
@@ -66,6 +74,8 @@ package struct NetworkUse: Codable, Sendable {
     /// The number of requests by host.
     package var reads: [String: Int] = [:]
     package var refusals: [String] = []
+
+    package init() {}
 
     private enum CodingKeys: String, CodingKey { case reads, refusals }
 }

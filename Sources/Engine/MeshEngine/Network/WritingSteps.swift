@@ -1,4 +1,4 @@
-internal import MeshAPI
+package import MeshAPI
 internal import MeshRuns
 
 // A step becomes a `once` step with its first write to the network. Unlike one, it is not tried again if it has failed.
@@ -6,7 +6,7 @@ extension RunHistory.Step {
     package var hasWritten: Bool { !self.writes.isEmpty }
 
     /// What stands for the outcome of a command that was cut short after it had begun a write.
-    var interruption: AgentError {
+    package var interruption: AgentError {
         AgentError(
             .outcomeUnknown,
             "[\(self.writes.note)] \(self.start.name ?? "the command") was interrupted, and was not executed again. "
@@ -27,7 +27,7 @@ extension Lineage {
     private static let omittedWrites = "and others"
 
     /// What a model is told of `earlierWrites`.
-    var writesNotice: String? {
+    package var writesNotice: String? {
         self.earlierWrites.map { "an earlier run has sent writes that were not undone: \($0)" }
     }
 
@@ -50,45 +50,12 @@ extension Lineage {
 extension RunHistory {
     /// The copied commands that have written, and of which the model that asks for a step of a worker knows nothing.
     /// Changed code begins a chat anew if it moves the chat, or gives it another prompt.
-    fileprivate func copiedWriters(unknownAt key: String) -> [Step] {
+    package func copiedWriters(unknownAt key: String) -> [Step] {
         self.uncertainWriters.values.filter { writer in
             // In every SDK, the keys of a chat's steps share what precedes "model#".
             guard let answer = writer.start.call?.step, let name = answer.ranges(of: "model#").last else { return true }
             let chat = String(answer[..<name.lowerBound])
             return !key.hasPrefix(chat) || self.steps[chat + "model#0"]?.start.copy == nil
         }.sorted { $0.index < $1.index }
-    }
-}
-
-extension Attempt {
-    /// What the model that has asked for a step may not know of earlier runs' writes.
-    func writesNotice(for key: String) -> String? {
-        let (recorded, writers) = self.earlierWrites(unknownAt: key)
-        var lineage = recorded
-        lineage?.noteWrites(of: writers, after: recorded)
-        return lineage?.writesNotice
-    }
-
-    private func earlierWrites(unknownAt key: String) -> (lineage: Lineage?, copied: [RunHistory.Step]) {
-        let isWorkers = self.hasReplayCheck
-        return self.withHistory { ($0.record.lineage, isWorkers ? $0.copiedWriters(unknownAt: key) : []) }
-    }
-
-    /// Nil unless executing the step could repeat a write of an earlier attempt or run.
-    func errorForEarlierWrites(of start: StepStart, known: RunHistory.Step?) -> AgentError? {
-        if planted(.repeatedWrite), known?.hasWritten == true { return nil }
-        if let known, known.hasWritten { return known.interruption }
-        guard start.kind == .tool, start.work == nil else { return nil }
-        let (lineage, copied) = self.earlierWrites(unknownAt: start.key)
-        let begun = (lineage?.begun ?? []) + copied.map { Lineage.marks(ofWriting: $0.start).command }
-        guard !begun.isEmpty, case let marks = Lineage.marks(ofWriting: start),
-            begun.contains(marks.place) || begun.contains(marks.command)
-        else { return nil }
-        let notice = self.writesNotice(for: start.key)
-        return AgentError(
-            .outcomeUnknown,
-            "\(start.name ?? "the command") was not executed, since it may repeat a command that wrote to the network; "
-                + (notice ?? "an earlier run has executed one at this place"),
-            hint: "look at what the server has before you repeat a write")
     }
 }

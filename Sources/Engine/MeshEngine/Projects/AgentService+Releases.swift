@@ -1,6 +1,4 @@
-package import MeshAPI
 internal import MeshWorkers
-internal import Synchronization
 
 extension AgentService {
     /// The agent as the version of the calling run has defined it. Nil if the current definition applies.
@@ -19,11 +17,6 @@ extension AgentService {
         agent.holdsSlot = current.agent.holdsSlot
         return (agent, stored)
     }
-}
-
-extension RunRecord {
-    /// For what is shown of this run. It also has the secrets of the run's deployed version.
-    package var redactor: Redactor { Secrets.redactor(of: self.release) }
 }
 
 extension Attempt {

@@ -7,9 +7,14 @@ package import MeshWorkers
 ///
 /// This is a stored format. Times are in milliseconds since 1970.
 package struct Project: Codable, Equatable, Sendable {
-    struct Adoption: Codable, Equatable, Sendable {
-        var code: String
-        var worker: Int
+    package struct Adoption: Codable, Equatable, Sendable {
+        package var code: String
+        package var worker: Int
+
+        package init(code: String, worker: Int) {
+            self.code = code
+            self.worker = worker
+        }
 
         private enum CodingKeys: String, CodingKey { case code, worker }
     }
@@ -26,7 +31,7 @@ package struct Project: Codable, Equatable, Sendable {
         /// A rollback has left it, so another rollback passes over it.
         package var isRolledBack = false
         /// For each agent that may have runs from before its first deploy.
-        var adopts: [String: Adoption]?
+        package var adopts: [String: Adoption]?
 
         package init(name: String, workers: Int) {
             self.name = name

@@ -25,7 +25,7 @@ package struct RequestPool: Sendable {
     }
 
     /// Part of a text.
-    enum Piece {
+    package enum Piece {
         case text(String)
         /// A message of the session, or a file of this size, which is stored elsewhere.
         case outside(id: String, size: Int?)
@@ -52,7 +52,7 @@ package struct RequestPool: Sendable {
     /// Stands for what is gone.
     package static let gap = "[no longer stored]"
     /// A reference to a shorter value would save nothing.
-    static let sharedBytesMin = 64
+    package static let sharedBytesMin = 64
     private static let pieceBytes = 512...4_096
     private static let innerListMin = (items: 4, bytes: 1_024)
 
@@ -64,7 +64,9 @@ package struct RequestPool: Sendable {
     private var latest: [String: (elements: [JSONValue], id: String)] = [:]
     private var additions: [Addition] = []
     /// About as many as it has been given.
-    private(set) var bytes = 0
+    package private(set) var bytes = 0
+
+    package init() {}
 
     package static func id(of bytes: [UInt8]) -> String { String(sipHash24(bytes, key: (0, 0)), radix: 36) }
 
@@ -92,7 +94,9 @@ package struct RequestPool: Sendable {
     // MARK: Writing
 
     /// Returns the packed body, and what the pool has lacked of it.
-    mutating func add(_ body: JSONObject, pieces: (String) -> [Piece]) -> (body: JSONValue, additions: [Addition]) {
+    package mutating func add(_ body: JSONObject, pieces: (String) -> [Piece]) -> (
+        body: JSONValue, additions: [Addition]
+    ) {
         var result = JSONObject()
         for (name, value) in body {
             if let elements = value.array, !elements.isEmpty {
@@ -107,7 +111,7 @@ package struct RequestPool: Sendable {
     }
 
     /// Returns what this pool has lacked of a body that `source` has packed.
-    mutating func add(_ body: JSONValue, from source: RequestPool) -> [Addition] {
+    package mutating func add(_ body: JSONValue, from source: RequestPool) -> [Addition] {
         for value in body.object?.values ?? [] { self.copy(value, from: source) }
         return exchange(&self.additions, with: [])
     }

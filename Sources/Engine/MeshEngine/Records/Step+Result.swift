@@ -37,3 +37,11 @@ extension RunHistory.Step {
         return self.withoutTypes(isFirst ? inner.array?.first ?? inner : inner)
     }
 }
+
+extension RunHistory.Step {
+    /// Nil unless it is a model's step that has succeeded.
+    package var reply: ModelStep.Reply? {
+        guard self.start.kind == .model, self.start.node == nil, let result = self.end?.result else { return nil }
+        return try? JSON.decode(ModelStep.Reply.self, from: result.bytes)
+    }
+}

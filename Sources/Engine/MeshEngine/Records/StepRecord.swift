@@ -1,6 +1,5 @@
 package import MeshAPI
 package import MeshRuns
-internal import MeshStore
 
 /// What a step was given, and what it has tried. No replay reads it. A stored format, like `JournalEntry`.
 package struct StepRecord: Codable, Sendable {
@@ -9,6 +8,12 @@ package struct StepRecord: Codable, Sendable {
         package var path: String
         package var from: Int
         package var to: Int
+
+        package init(path: String, from: Int, to: Int) {
+            self.path = path
+            self.from = from
+            self.to = to
+        }
 
         private enum CodingKeys: String, CodingKey { case path, from, to }
     }
@@ -21,6 +26,18 @@ package struct StepRecord: Codable, Sendable {
     /// Has the messages and files that the request only refers to.
     package var conversation: Conversation?
     package var tries: [StepActivity.Try]?
+
+    package init(
+        input: JSONValue? = nil, arguments: JSONValue? = nil, request: JSONValue? = nil,
+        additions: [RequestPool.Addition]? = nil, conversation: Conversation? = nil, tries: [StepActivity.Try]? = nil
+    ) {
+        self.input = input
+        self.arguments = arguments
+        self.request = request
+        self.additions = additions
+        self.conversation = conversation
+        self.tries = tries
+    }
 
     private enum CodingKeys: String, CodingKey { case input, arguments, request, additions, conversation, tries }
 }
@@ -42,50 +59,5 @@ extension ChatMessage {
         ([self.content] + (self.toolCalls ?? []).map(\.arguments)).filter {
             $0.utf8.count >= RequestPool.sharedBytesMin
         }
-    }
-}
-
-extension ActorClient {
-    /// Nil if there is no such run. It reads only the start of the journal.
-    package func start(ofRun id: String) async throws -> (record: RunRecord, input: JSONValue)? {
-        let (record, lines) = try await self.call(
-            SystemPath.run(id), RunActor.Command.read(from: 0), as: RunRecord?.self)
-        guard let record, let first = lines.first,
-            case .accepted(let input, _, _) = try await self.loadingLargeValues(of: JSON.decode(from: first), .all)
-        else { return nil }
-        return (record, input.value)
-    }
-
-    /// Nil if there is no such run. It reads only the start of the journal.
-    package func variables(ofRun id: String) async throws -> JSONValue? {
-        let (_, lines) = try await self.call(SystemPath.run(id), RunActor.Command.read(from: 0), as: RunRecord?.self)
-        guard let first = lines.first,
-            case .accepted(_, let variables, _) = try await self.loadingLargeValues(of: JSON.decode(from: first), .all)
-        else { return nil }
-        return variables?.value ?? [:]
-    }
-
-    /// The steps that a retry copies, with records that need neither the other steps nor the children.
-    package func completingRecords(of steps: [RunHistory.Step], in history: RunHistory) async throws -> [RunHistory
-        .Step]
-    {
-        var steps = steps
-        var pool = RequestPool()
-        let source = RequestPool(history.steps.values.lazy.compactMap { $0.end?.decodedRecord })
-        for (index, step) in steps.enumerated() where step.end != nil && step.start.isUnrecorded != true {
-            var record = step.end?.decodedRecord ?? StepRecord()
-            if case let packed = [record.arguments, record.request].compactMap(\.self), !packed.isEmpty {
-                record.additions = packed.flatMap { pool.add($0, from: source) }
-            } else if let child = step.start.child, let start = try await self.start(ofRun: child) {
-                record.input = history.record.redactor.redact(start.input)
-            } else {
-                continue
-            }
-            steps[index].end?.record = RawJSON(encoding: record)
-        }
-        if !steps.isEmpty, steps.allSatisfy({ $0.start.guardrails == nil }) {
-            steps[0].start.guardrails = history.orderedSteps.lazy.compactMap(\.start.guardrails).first
-        }
-        return steps
     }
 }

@@ -1,11 +1,11 @@
 internal import MeshAPI
-internal import MeshRuns
+package import MeshRuns
 
 extension RecordedOrder {
     /// Nil if the function may have continued in another order than the journal's.
     ///
     /// - Parameter executesSteps: false in a check and in an undo, which never get inside an unfinished step.
-    init?(_ history: RunHistory, executesSteps: Bool) {
+    package init?(_ history: RunHistory, executesSteps: Bool) {
         let steps = history.steps.values.filter {
             $0.start.key != WorkerFrame.body && $0.start.kind != .patch && !$0.start.isNodes
         }

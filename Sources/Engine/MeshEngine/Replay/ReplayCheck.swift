@@ -1,14 +1,14 @@
 internal import MeshRuns
-internal import MeshWorkers
+package import MeshWorkers
 
 /// Follows a worker's replay, and says which recorded steps it must ask for before it may do anything new.
 ///
 /// A step's branch is its key up to the last slash. With unchanged code only a step's own branch counts, and only if the
 /// function itself has made that branch: a library's tasks need not be the same in each execution. Changed code may
 /// also have moved a step to another branch, so then all branches count.
-struct ReplayCheck: Sendable {
+package struct ReplayCheck: Sendable {
     /// How long a new step waits without progress, for its own branch and for the others.
-    static let timeouts = (own: Duration.seconds(2), others: Duration.seconds(10))
+    package static let timeouts = (own: Duration.seconds(2), others: Duration.seconds(10))
     private struct Expected {
         var start: StepStart
         var index: Int
@@ -17,17 +17,17 @@ struct ReplayCheck: Sendable {
         var isOptional: Bool
     }
 
-    let isChanged: Bool
-    var swaps = SwappedInputs()
+    package let isChanged: Bool
+    package var swaps = SwappedInputs()
     /// The steps that the replay has not asked for yet, by their branches and keys.
     private var expected: [Substring: [String: Expected]] = [:]
     /// The journal index of the latest step that it has asked for.
     private var reached = 0
     /// Likewise of the latest recorded step that a worker has executed, until the function takes a new step.
     private var lastExecuted = 0
-    private(set) var progress = ContinuousClock.now
+    package private(set) var progress = ContinuousClock.now
 
-    init(_ history: RunHistory, for code: WorkerVersion?) {
+    package init(_ history: RunHistory, for code: WorkerVersion?) {
         // An SDK that reports no source may have written the journal with any code.
         let isUnknown = history.record.writer?.source == nil && code?.source != nil && !history.steps.isEmpty
         self.isChanged = isUnknown || code?.differs(from: history.record.writer) == true
@@ -48,17 +48,17 @@ struct ReplayCheck: Sendable {
     var hasMatched: Bool { self.reached > 0 }
 
     /// No new step has to wait, and none can stall the run.
-    var isOver: Bool { self.expected.isEmpty && self.swaps.isEmpty }
+    package var isOver: Bool { self.expected.isEmpty && self.swaps.isEmpty }
 
     /// An earlier execution has come further.
-    var isBehind: Bool { self.reached < self.lastExecuted }
+    package var isBehind: Bool { self.reached < self.lastExecuted }
 
     /// The node has answered a recorded step late, so the function has not been silent.
-    mutating func noteProgress() { self.progress = .now }
+    package mutating func noteProgress() { self.progress = .now }
 
-    mutating func noteNewStep() { (self.reached, self.lastExecuted) = (max(self.reached, 1), 0) }
+    package mutating func noteNewStep() { (self.reached, self.lastExecuted) = (max(self.reached, 1), 0) }
 
-    mutating func match(_ step: RunHistory.Step) {
+    package mutating func match(_ step: RunHistory.Step) {
         let branch = StepKey.branch(of: step.start.key)
         self.reached = max(self.reached, step.index)
         self.progress = .now
@@ -75,19 +75,19 @@ struct ReplayCheck: Sendable {
     }
 
     /// The function has read the step's result. Python goes on to ask for a decision once its branch has been replayed.
-    mutating func peek(at step: RunHistory.Step?) {
+    package mutating func peek(at step: RunHistory.Step?) {
         guard let step, step.end != nil, step.start.digest == nil || !step.start.kind.isDecision
         else { return }
         self.match(step)
     }
 
     /// These copies are no longer in the journal.
-    mutating func forget(_ keys: [String]) {
+    package mutating func forget(_ keys: [String]) {
         let keys = Set(keys)
         if !keys.isEmpty { self.exempt { keys.contains($0.start.key) } }
     }
 
-    mutating func skip(prefix: String) {
+    package mutating func skip(prefix: String) {
         self.progress = .now
         self.exempt { $0.start.key.hasPrefix(prefix) }
     }
@@ -100,14 +100,14 @@ struct ReplayCheck: Sendable {
     }
 
     /// How long the step may wait for the replay; nil if it need not. No step stands for the end of the function.
-    func timeout(for step: StepStart?) -> Duration? {
+    package func timeout(for step: StepStart?) -> Duration? {
         guard !self.expected.isEmpty else { return nil }
         if self.ownBlockers(of: step).first != nil { return Self.timeouts.own }
         return self.otherBlockers(of: step).contains { _ in true } ? Self.timeouts.others : nil
     }
 
     /// Why the code cannot go on with this step, or end.
-    func stall(at step: StepStart?) -> RunStall? {
+    package func stall(at step: StepStart?) -> RunStall? {
         let own = self.ownBlockers(of: step).min { $0.index < $1.index }
         guard let missed = own ?? self.otherBlockers(of: step).min(by: { $0.index < $1.index }) else { return nil }
         let action = step.map { "takes the new step \($0.key)" } ?? "ends"
@@ -153,7 +153,7 @@ package enum StepKey {
     }
 
     /// The branch is made of the function's own tasks, races and sequences.
-    static func isPlain(_ branch: Substring) -> Bool {
+    package static func isPlain(_ branch: Substring) -> Bool {
         branch.split(separator: "/").allSatisfy {
             $0.allSatisfy(\.isNumber) || StepKind(String($0.prefix { $0 != "#" })).isDecision
         }

@@ -13,7 +13,7 @@ package struct ReplayNote: Sendable {
     package var events: [JSONValue] { self.end.result?.value.array ?? [] }
     package var end: StepEnd
     /// In the journal.
-    var index = 0
+    package var index = 0
 
     package static var start: StepStart { StepStart(key: self.key, kind: .note) }
 
@@ -67,5 +67,5 @@ package struct ReplayNote: Sendable {
 }
 
 extension ReplayNote {
-    init(_ events: [JSONValue]) { self.init(end: StepEnd(key: Self.key, result: RawJSON(.array(events)))) }
+    package init(_ events: [JSONValue]) { self.init(end: StepEnd(key: Self.key, result: RawJSON(.array(events)))) }
 }

@@ -15,12 +15,14 @@ public struct RunStall: Codable, Sendable {
     /// The keys of the steps that a person must settle.
     public var unsettled: [String]?
     /// The same steps with all that is known of them. No view has these.
-    var doubts: [Doubt]?
+    package var doubts: [Doubt]?
     /// For `StallReport`, and not stored: the key that the code has asked for, and the step if it differs from its record.
-    var request: String?
-    @Boxed var differing: StepStart? = nil
+    package var request: String?
+    @Boxed package var differing: StepStart? = nil
 
-    init(at step: String?, _ reason: String) { (self._step, self.reason) = (Nullable(wrappedValue: step), reason) }
+    package init(at step: String?, _ reason: String) {
+        (self._step, self.reason) = (Nullable(wrappedValue: step), reason)
+    }
 
     private enum CodingKeys: String, CodingKey { case step, reason, location, recorded, asked, hint, unsettled, doubts }
 

@@ -1,9 +1,9 @@
 internal import MeshAPI
-internal import MeshRuns
+package import MeshRuns
 internal import MeshWorkers
 
 /// How the step that a function asks for compares with the one that the journal has under its key.
-enum StepMatch {
+package enum StepMatch {
     private static let quotedLengthMax = 120
 
     /// With a warning if it differs in a way that does not stall the run.
@@ -13,8 +13,9 @@ enum StepMatch {
     case differs(RunStall)
 
     /// - Parameter check: nil for an agent in the daemon. Its definition cannot change, but a release may reword its prompts.
-    init(_ start: StepStart, prompt: String?, with known: RunHistory.Step, in history: RunHistory, check: ReplayCheck?)
-    {
+    package init(
+        _ start: StepStart, prompt: String?, with known: RunHistory.Step, in history: RunHistory, check: ReplayCheck?
+    ) {
         let old = known.start
         let key = start.key
         let isChanged = check?.isChanged == true
@@ -59,7 +60,7 @@ enum StepMatch {
     }
 
     /// A digest may have a second part, which covers values that unchanged code need not repeat, such as the time.
-    static func agree(_ old: String?, _ new: String?, isChanged: Bool) -> Bool {
+    package static func agree(_ old: String?, _ new: String?, isChanged: Bool) -> Bool {
         guard old != new, old != WorkerFrame.anyDigest, new != WorkerFrame.anyDigest else { return true }
         guard let old = old?.split(separator: "."), let new = new?.split(separator: ".") else { return false }
         return old.first == new.first && (!isChanged || old.count != new.count)
@@ -86,12 +87,12 @@ extension StepStart {
     /// What a worker sends is cut to these lengths.
     private static let lengthsMax = (kind: 64, name: 128, digest: 64)
 
-    init(_ step: StepIdentity) {
+    package init(_ step: StepIdentity) {
         self.init(key: step.key, kind: step.kind, name: step.name, digest: step.inputDigest)
         self.input = step.input
     }
 
-    init(_ frame: WorkerFrame.Step, key: String, node: String) {
+    package init(_ frame: WorkerFrame.Step, key: String, node: String) {
         var work = Work(node: node)
         work.streamsValues = frame.values == true
         work.firstTry = frame.of.map { String($0.prefix(WorkerFrame.keyBytesMax)) }
@@ -103,17 +104,16 @@ extension StepStart {
         self.earlierDigests = frame.earlier ?? []
     }
 
-    init(_ frame: WorkerFrame.Chat, key: String) {
+    package init(_ frame: WorkerFrame.Chat, key: String) {
         self.init(key: key, kind: .model, digest: frame.digest.map { String($0.prefix(Self.lengthsMax.digest)) })
         self.earlierDigests = frame.earlier ?? []
         self.input = .array(frame.messages)
     }
-
 }
 
 extension ReplayCheck {
     /// Why the run must not end as the worker says.
-    func stall(atEnd error: FrameFailure?) -> RunStall? {
+    package func stall(atEnd error: FrameFailure?) -> RunStall? {
         if self.isChanged, let error, error.error.has(.invalidInput), !self.hasMatched {
             return RunStall(at: nil, "its input no longer fits: \(error.message.prefix(400))")
         }

@@ -1,7 +1,7 @@
 /// Tells branches that have swapped their inputs from an input that only holds the time or a random id.
 ///
 /// A replay tolerates the latter. After a swap it would give one item the result of another, and execute that one twice.
-struct SwappedInputs: Sendable {
+package struct SwappedInputs: Sendable {
     private static let countMax = 1_024
     /// The keys of the steps whose input has differed, by the recorded input and by the new one.
     private var recorded: [[String?]: String] = [:]
@@ -10,7 +10,7 @@ struct SwappedInputs: Sendable {
     var isEmpty: Bool { self.recorded.isEmpty }
 
     /// - Parameter known: what the journal has under the step's key.
-    mutating func stall(at start: StepStart, known: StepStart?) -> RunStall? {
+    package mutating func stall(at start: StepStart, known: StepStart?) -> RunStall? {
         guard known?.digest != start.digest, known?.copy == nil, known != nil || !self.recorded.isEmpty else {
             return nil
         }

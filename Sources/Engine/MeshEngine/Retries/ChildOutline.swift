@@ -1,7 +1,5 @@
 internal import MeshAPI
 internal import MeshRuns
-internal import MeshStore
-internal import Synchronization
 
 /// The effects of a child that has not completed, without their values. A stored format, like `JournalEntry`.
 ///
@@ -13,14 +11,16 @@ package struct ChildOutline: Codable, Sendable {
 
     var rows: [EarlierStep] = []
     /// What its idempotency keys were made of. Nil if the child's steps have no facts, which leaves no rows.
-    var identity: String?
+    package var identity: String?
     /// The ids that the inputs of its steps may contain, the first one first.
     var runs: [String] = []
+
+    package init() {}
 
     private enum CodingKeys: String, CodingKey { case rows, identity, runs }
 
     /// Gives the new child the table, and the idempotency keys that its rows stand for.
-    func apply(to lineage: inout Lineage) {
+    package func apply(to lineage: inout Lineage) {
         guard let identity = self.identity else { return }
         (lineage.identity, lineage.earlier) = (identity, self.runs)
         lineage.hasTable = true
@@ -30,7 +30,7 @@ package struct ChildOutline: Codable, Sendable {
 
 extension ChildOutline {
     /// Nil if a new start could repeat or lose an effect in spite of the rows, or if they are too large.
-    init?(of run: RunHistory) {
+    package init?(of run: RunHistory) {
         // Such a run may have reacted to a failure that a new start would not meet.
         let hasDetour = run.steps.values.contains {
             $0.start.slot != nil || $0.start.facts?.saw != nil && !$0.start.isBookkeeping
@@ -62,29 +62,7 @@ extension ChildOutline {
     }
 }
 
-extension Attempt {
-    /// Adds what the parent's step must know of this run's effects.
-    func addEffects(to end: inout RunEnd) async {
-        let account = await self.accountForParent(hasCompleted: end.status == .completed)
-        if let account {
-            end.findings = end.findings ?? Findings()
-            end.findings?.account = account
-        }
-        guard self.record.parent != nil else { return }
-        let (isKnown, hasEffect) = self.withHistory { history in
-            (history.hasRecognizableSteps, self.effects.withLock { $0.hasEffect } || history.hasEffect)
-        }
-        // Nothing is known of the steps before a continuation.
-        let isPartial = !isKnown || end.status != .completed && self.record.lineage?.followsContinuation == true
-        guard hasEffect || isPartial || account?.isEmpty == false else { return }
-        end.findings = end.findings ?? Findings()
-        end.findings?.hasEffect = hasEffect || isPartial ? true : nil
-        guard end.status != .completed, await self.refresh() else { return }
-        end.findings?.outline = isKnown ? ChildOutline(of: self.history) : ChildOutline()
-    }
-}
-
 extension StepFacts {
     /// Whether the earlier child of the step may start from its beginning if it has expired.
-    var allowsNewChild: Bool { self.hadEffect != true || self.outline != nil }
+    package var allowsNewChild: Bool { self.hadEffect != true || self.outline != nil }
 }

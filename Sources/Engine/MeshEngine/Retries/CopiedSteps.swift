@@ -1,13 +1,15 @@
 internal import MeshAPI
-internal import MeshRuns
+package import MeshRuns
 
 /// Follows a replay through the steps that a retry has copied. Their inputs may have the id of an earlier run.
-struct CopiedSteps: Sendable {
+package struct CopiedSteps: Sendable {
     /// The function has read its run's id, and may have derived inputs from it.
-    var hasReadID = false
+    package var hasReadID = false
+
+    package init() {}
 
     /// The step and its prompt as the run that executed `known` would have asked for them.
-    func earlierForm(
+    package func earlierForm(
         of start: StepStart, prompt: String?, like known: StepStart, in history: RunHistory, isChanged: Bool
     ) -> (start: StepStart, prompt: String?) {
         var start = start
@@ -28,7 +30,7 @@ struct CopiedSteps: Sendable {
     }
 
     /// The text with the id of each earlier run in place of this run's, also where that is shortened.
-    static func earlierForms(of text: @autoclosure () -> String, in history: RunHistory) -> [String] {
+    package static func earlierForms(of text: @autoclosure () -> String, in history: RunHistory) -> [String] {
         guard let earlier = history.record.lineage?.earlier else { return [] }
         let text = text()
         let id = history.record.undoneRun ?? history.id
@@ -41,7 +43,7 @@ extension RunHistory.Step {
     /// Whether a retry has copied it, and the function need not ask for it under its key.
     var isSpare: Bool { self.start.copy == .optional || self.start.copy == .loose }
 
-    var hasEffect: Bool {
+    package var hasEffect: Bool {
         self.end != nil && self.end?.error == nil
             && ([.step, .tool, .agent, .actor].contains(self.start.kind) || self.start.isSwiftStep)
     }
@@ -54,7 +56,7 @@ extension StepStart {
             && ![.now, .random, .uuid, .timeout, .recover, .graph].contains(self.kind)
     }
 
-    init(_ step: StepIdentity, in history: RunHistory) {
+    package init(_ step: StepIdentity, in history: RunHistory) {
         self.init(step)
         self.earlierDigests = CopiedSteps.earlierForms(of: step.input?.canonical ?? "", in: history)
             .map(step.inputDigest(of:))

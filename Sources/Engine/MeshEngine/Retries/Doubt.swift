@@ -1,10 +1,10 @@
-internal import MeshAPI
+package import MeshAPI
 internal import MeshRuns
 
 /// A step at which a retry stalls, since it could be an effect of an earlier run. A stored format, like `JournalEntry`.
-struct Doubt: Codable, Sendable {
+package struct Doubt: Codable, Sendable {
     /// What a person must know beyond the candidates.
-    enum Cause: String, Codable, Sendable {
+    package enum Cause: String, Codable, Sendable {
         /// It is the call of a child that has expired, and that cannot safely start from its beginning.
         case expiredChild
         /// It is the call of a child that has continued as new runs, and whose undo may have left an effect.
@@ -19,26 +19,26 @@ struct Doubt: Codable, Sendable {
     }
 
     /// A run's record has them, and every turn decodes that. A later retry meets the others.
-    static let storedMax = 32
+    package static let storedMax = 32
     private static let candidatesMax = 5
 
-    @Boxed var start: StepStart
+    @Boxed package var start: StepStart
     /// The slots of the first effects that it could be, and how many there are.
-    var candidates: [String]
+    package var candidates: [String]
     var count: Int
     var cause: Cause?
-    var input: JSONValue?
+    package var input: JSONValue?
 
     private enum CodingKeys: String, CodingKey { case start, candidates, count, cause, input }
 
-    init(_ start: StepStart, among rows: Set<Int>, of table: StepTable, cause: Cause? = nil) {
+    package init(_ start: StepStart, among rows: Set<Int>, of table: StepTable, cause: Cause? = nil) {
         self.start = start
         self.candidates = rows.sorted().prefix(Self.candidatesMax).map { table.rows[$0].slot }
         self.count = rows.count
         self.cause = cause?.isOfChild != true && table.hasOtherSettlement(like: start) ? .unstableInput : cause
     }
 
-    var reason: String {
+    package var reason: String {
         guard self.cause != .expiredChild else {
             return "its child has expired after it had taken effect, and a new start could repeat or lose an effect"
         }
@@ -65,7 +65,7 @@ struct Doubt: Codable, Sendable {
 
 extension RunStall {
     /// - Parameter doubts: not empty.
-    init(_ doubts: [Doubt], in run: String) {
+    package init(_ doubts: [Doubt], in run: String) {
         let key = doubts[0].start.key
         let others = doubts.count > 1 ? "; so are \(StepKey.list(doubts.dropFirst().map(\.start.key)))" : ""
         self.init(at: key, "step \(key) is unsettled: \(doubts[0].reason)\(others)")
@@ -75,14 +75,14 @@ extension RunStall {
     }
 
     /// By its key, or by a name that no other doubt has.
-    func doubt(named name: String) -> Doubt? {
+    package func doubt(named name: String) -> Doubt? {
         let named = self.doubts?.filter { $0.start.name == name } ?? []
         return self.doubts?.first { $0.start.key == name } ?? (named.count == 1 ? named[0] : nil)
     }
 }
 
 extension Settlement {
-    static func hint(for key: String, in run: String) -> String {
+    package static func hint(for key: String, in run: String) -> String {
         let step = key.allSatisfy { $0.isLetter || $0.isNumber || "#/_-.~:".contains($0) } ? key : "STEP"
         return "if it has not happened, run 'meshnode runs retry \(run) --execute \(step)'; if it has, give its result "
             + "with --result \(step)=JSON; --dry-run lists the steps to settle"

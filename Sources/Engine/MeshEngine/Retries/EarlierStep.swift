@@ -1,9 +1,9 @@
-internal import MeshAPI
-internal import MeshRuns
+package import MeshAPI
+package import MeshRuns
 
 /// One row of a retry's table: a step of an earlier run, or a person's settlement. A stored format, like `JournalEntry`.
 package struct EarlierStep: Codable, Sendable {
-    enum Outcome: String, Codable, Sendable {
+    package enum Outcome: String, Codable, Sendable {
         case completed
         /// It is known that it did not complete. A child is resumed.
         case failed
@@ -13,7 +13,7 @@ package struct EarlierStep: Codable, Sendable {
         case retired
     }
 
-    enum Trait: String, Codable, Sendable {
+    package enum Trait: String, Codable, Sendable {
         /// The function gets the recorded end, and the step does not execute.
         case keepsEnd
         /// A step of its name with another input could be this one.
@@ -36,38 +36,38 @@ package struct EarlierStep: Codable, Sendable {
     private static let inputBytesMax = 2 << 10
 
     /// Of its first try.
-    @Boxed var start: StepStart
+    @Boxed package var start: StepStart
     /// Of its last try.
-    @Boxed var end: StepEnd? = nil
-    var outcome: Outcome
+    @Boxed package var end: StepEnd? = nil
+    package var outcome: Outcome
     var traits: Set<Trait> = []
-    @Boxed var question: Question? = nil
+    @Boxed package var question: Question? = nil
     /// As far as it was recorded, for a person who settles a doubt.
-    var input: JSONValue?
+    package var input: JSONValue?
     /// Only of a settlement for a descendant: the slots of the children that lead to it.
-    var path: [String]?
+    package var path: [String]?
     /// Not stored: the index of the entry that has `end`.
     var position: Int?
 
     private enum CodingKeys: String, CodingKey { case start, end, outcome, traits, question, input, path }
 
-    var slot: String { self.start.effect }
-    var isProvisional: Bool { self.start.facts?.isProvisional == true }
+    package var slot: String { self.start.effect }
+    package var isProvisional: Bool { self.start.facts?.isProvisional == true }
 
     /// In the form that reads its values again.
-    var step: RunHistory.Step {
+    package var step: RunHistory.Step {
         var start = self.start
         start.key = self.end?.key ?? start.key
         return RunHistory.Step(start: start, index: self.position ?? 0, end: self.end, position: self.position)
     }
 
-    func has(_ trait: Trait) -> Bool { self.traits.contains(trait) }
+    package func has(_ trait: Trait) -> Bool { self.traits.contains(trait) }
 
     mutating func set(_ trait: Trait, _ isSet: Bool = true) {
         if isSet { self.traits.insert(trait) } else { self.traits.remove(trait) }
     }
 
-    static func shown(_ input: JSONValue) -> JSONValue {
+    package static func shown(_ input: JSONValue) -> JSONValue {
         let text = input.json
         return text.utf8.count <= Self.inputBytesMax ? input : .string(text.clipped(to: Self.inputBytesMax / 4) + "...")
     }
@@ -94,13 +94,13 @@ extension EarlierStep {
 }
 
 /// A step with all of its tries, and the pauses between them.
-struct TriedStep {
+package struct TriedStep {
     private(set) var steps: [RunHistory.Step]
     /// The indexes of the first and the last try in `steps`.
     private var tries = (first: 0, last: 0)
 
     /// In the order of their first tries.
-    static func all(of steps: [RunHistory.Step]) -> [TriedStep] {
+    package static func all(of steps: [RunHistory.Step]) -> [TriedStep] {
         var all: [TriedStep] = []
         var places: [String: Int] = [:]
         for step in steps {
@@ -116,7 +116,7 @@ struct TriedStep {
     }
 
     var first: RunHistory.Step { self.steps[self.tries.first] }
-    var last: RunHistory.Step { self.steps[self.tries.last] }
+    package var last: RunHistory.Step { self.steps[self.tries.last] }
     var key: String { self.first.start.key }
     var start: StepStart { self.first.start }
     var hasSucceeded: Bool { self.last.hasSucceeded }
@@ -134,7 +134,7 @@ struct TriedStep {
     }
 
     /// Whether it may have taken effect, in this run or in an earlier one.
-    var hasEffect: Bool {
+    package var hasEffect: Bool {
         guard self.start.mayTakeEffect else { return false }
         guard self.start.facts?.hadEffect != true else { return true }
         let isMarked = self.last.end?.hasEffect == true
@@ -162,7 +162,9 @@ extension RunHistory.Step {
     /// The run that executed this call of an agent. For a copied step, that is the child of an earlier run.
     package var calledRun: String? { self.start.child ?? self.start.earlierChild }
     /// It has completed, and is not one that an SDK adds to a function's steps.
-    var isDiscardable: Bool { self.hasSucceeded && self.start.kind != .timeout && !self.start.key.hasSuffix("~wait") }
+    package var isDiscardable: Bool {
+        self.hasSucceeded && self.start.kind != .timeout && !self.start.key.hasSuffix("~wait")
+    }
     /// It was in the journal before the run began.
-    var isCopied: Bool { self.attempt == nil && self.start.copy != nil }
+    package var isCopied: Bool { self.attempt == nil && self.start.copy != nil }
 }

@@ -1,9 +1,9 @@
 internal import MeshRuns
 
 /// The network writes that a retry must not send again, and that its model may not know.
-struct RetriedWrites {
+package struct RetriedWrites {
     /// The steps that have written: they are not copied, or the answer that asked for them is not.
-    let forgotten: [RunHistory.Step]
+    package let forgotten: [RunHistory.Step]
     /// For `Lineage.begun`: the commands that have written, and that no copy is sure to answer for.
     let marks: [String]
 
@@ -21,7 +21,7 @@ struct RetriedWrites {
 }
 
 extension RetryPlan {
-    var writes: RetriedWrites {
+    package var writes: RetriedWrites {
         RetriedWrites(kept: self.kept, unkept: self.unkept + self.forgotten, undone: self.undone, isFork: self.isFork)
     }
 }

@@ -1,11 +1,11 @@
 internal import MeshRuns
 
 /// Follows a retry through its copies, and knows which of them lose their positions when the paths part.
-struct RetryPath: Sendable {
-    typealias Parting = JournalEntry.Parting
+package struct RetryPath: Sendable {
+    package typealias Parting = JournalEntry.Parting
 
     /// The copies that the function has not asked for.
-    private(set) var unreached: Set<String> = []
+    package private(set) var unreached: Set<String> = []
     /// Those of them, and the rows in place that have not failed, whose positions hold only until the paths part.
     private var provisional: Set<String> = []
     /// The keys of the failed and the settled rows with such a position.
@@ -15,9 +15,9 @@ struct RetryPath: Sendable {
     /// The same, for the steps that execute again.
     private var optional: [String: [String]] = [:]
     /// The earlier runs took steps at the same time.
-    private(set) var isConcurrent = false
+    package private(set) var isConcurrent = false
 
-    init(_ run: RunHistory) {
+    package init(_ run: RunHistory) {
         for (key, step) in run.steps where step.isCopied {
             self.isConcurrent = self.isConcurrent || step.start.isBeside == true
             guard !step.isPinned, step.end != nil else { continue }
@@ -42,12 +42,12 @@ struct RetryPath: Sendable {
     }
 
     /// The function has not reached a step that it had asked for while a repeated failure was open, or after that.
-    var isBehind: Bool { !self.provisional.isEmpty }
+    package var isBehind: Bool { !self.provisional.isEmpty }
 
-    var isOver: Bool { self.unreached.isEmpty }
+    package var isOver: Bool { self.unreached.isEmpty }
 
     /// - Parameter withInner: the step gets its recorded end, so the function will not ask for the steps inside it.
-    mutating func reach(_ key: String, withInner: Bool) {
+    package mutating func reach(_ key: String, withInner: Bool) {
         let tries = (self.inner[key] ?? []).filter { withInner || !$0.hasPrefix(key + "/") }
         for each in [key] + tries {
             self.unreached.remove(each)
@@ -56,7 +56,7 @@ struct RetryPath: Sendable {
         }
     }
 
-    mutating func skip(prefix: String) {
+    package mutating func skip(prefix: String) {
         for key in self.unreached.filter({ $0.hasPrefix(prefix) }) { self.reach(key, withInner: false) }
     }
 
@@ -65,7 +65,7 @@ struct RetryPath: Sendable {
     /// - Parameters:
     ///   - key: of the step that has no place. Whatever was at this key, or inside it, was another step.
     ///   - isMismatch: an exact copy has differed, so no position holds any more.
-    mutating func part(at key: String?, isMismatch: Bool, table: StepTable) -> Parting? {
+    package mutating func part(at key: String?, isMismatch: Bool, table: StepTable) -> Parting? {
         var keys = self.provisional.union(self.provisionalFailures)
         if let key {
             keys.insert(key)
@@ -84,7 +84,7 @@ struct RetryPath: Sendable {
     }
 
     /// Likewise, for a step that takes only this key from the earlier path.
-    mutating func vacate(_ key: String) -> Parting? {
+    package mutating func vacate(_ key: String) -> Parting? {
         let copies = (self.inner[key] ?? []).filter { $0.hasPrefix(key + "/") && self.unreached.contains($0) }
         for each in copies { self.reach(each, withInner: false) }
         return copies.isEmpty ? nil : Parting(copies: copies.sorted(), rows: [])
@@ -95,9 +95,14 @@ extension JournalEntry {
     /// The copies and rows that lose their positions when a retry's path parts from the earlier one.
     package struct Parting: Codable, Sendable {
         /// Their keys. Each becomes a row of the table.
-        var copies: [String]
+        package var copies: [String]
         /// Their slots.
-        var rows: [String]
+        package var rows: [String]
+
+        package init(copies: [String], rows: [String]) {
+            self.copies = copies
+            self.rows = rows
+        }
 
         private enum CodingKeys: String, CodingKey { case copies, rows }
     }

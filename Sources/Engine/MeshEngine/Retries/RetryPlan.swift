@@ -1,9 +1,9 @@
 internal import MeshAPI
-internal import MeshCore
+package import MeshCore
 internal import MeshRuns
 
 /// Divides a run's steps into the copies that its retry replays by position, and the rows of the retry's table.
-struct RetryPlan {
+package struct RetryPlan {
     private enum Fate: Equatable {
         case copy
         /// It is a row, and the function may execute it again.
@@ -12,24 +12,24 @@ struct RetryPlan {
     }
 
     /// In order. Their `copy` says how a replay treats them.
-    private(set) var kept: [RunHistory.Step] = []
+    package private(set) var kept: [RunHistory.Step] = []
     /// The rows of this run's steps and of settlements come first, and then those that it has left unclaimed.
-    private(set) var table: [EarlierStep] = []
+    package private(set) var table: [EarlierStep] = []
     /// The steps that are not copied.
-    private(set) var unkept: [RunHistory.Step] = []
+    package private(set) var unkept: [RunHistory.Step] = []
     /// Those of them that a fork, or the named row of a batch, executes as if they had never run.
-    private(set) var forgotten: [RunHistory.Step] = []
+    package private(set) var forgotten: [RunHistory.Step] = []
     /// The signals that the other steps had received.
-    private(set) var signals: [RunSignal] = []
+    package private(set) var signals: [RunSignal] = []
     /// The failures that the retry only replays.
-    private(set) var standing: [RunHistory.Step] = []
-    private(set) var notes: [ReplayNote] = []
-    let isFork: Bool
+    package private(set) var standing: [RunHistory.Step] = []
+    package private(set) var notes: [ReplayNote] = []
+    package let isFork: Bool
     let undone: UndoneSteps
     private let run: RunHistory
     private let request: RetryRequest
 
-    init(_ run: RunHistory, _ request: RetryRequest) throws(MeshError) {
+    package init(_ run: RunHistory, _ request: RetryRequest) throws(MeshError) {
         self.run = run
         self.request = request
         self.isFork = request.from != nil && run.record.rows == nil
@@ -44,7 +44,7 @@ struct RetryPlan {
     }
 
     /// What the retry's steps need besides the table. `retry` is the id of the new run.
-    func lineage(of retry: String) -> Lineage {
+    package func lineage(of retry: String) -> Lineage {
         let (old, seed, writes) = (self.run.record.lineage, digest(retry, self.run.id), self.writes)
         let inherited = self.isFork ? nil : old
         var lineage = Lineage(identity: self.isFork ? seed : self.run.record.identity(of: self.run.id))
@@ -301,7 +301,7 @@ struct RetryPlan {
     }
 
     /// The rows of the run's own table that its steps have not replaced.
-    static func rows(leftBy run: RunHistory) -> [EarlierStep] {
+    package static func rows(leftBy run: RunHistory) -> [EarlierStep] {
         guard !run.earlier.isEmpty else { return [] }
         let table = StepTable(of: run)
         let own = Set(run.steps.values.map(\.start.effect))
@@ -359,7 +359,7 @@ extension StepStart.Child {
 
 extension RunHistory.Step {
     /// A retry that has copied it cannot take it back.
-    var isPinned: Bool {
+    package var isPinned: Bool {
         self.hasWritten || self.start.kind != .agent && self.end?.findings?.workspace != nil
             || [.patch, .steer].contains(self.start.kind)
     }

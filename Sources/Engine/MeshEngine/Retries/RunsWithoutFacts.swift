@@ -1,5 +1,5 @@
 internal import MeshAPI
-internal import MeshCore
+package import MeshCore
 internal import MeshRuns
 
 // A stored run may have steps without `StepFacts`, from which no table can be built. Or it may be a *retry by position*,
@@ -7,7 +7,7 @@ internal import MeshRuns
 
 extension RunRecord {
     /// Whether it is a retry or a fork without a table, or a child that such a run has started again.
-    var isRetryByPosition: Bool {
+    package var isRetryByPosition: Bool {
         guard let lineage = self.lineage, lineage.hasTable != true else { return false }
         let isFirst = lineage.forkedFrom == nil || self.undoneRun != nil && lineage.earlier == nil
         let namesEarlierSteps =
@@ -19,7 +19,7 @@ extension RunRecord {
     /// The stall that keeps a retry by position from executing. Nil for any other run.
     ///
     /// A batch goes on, since its rows keep their index. An undo goes on too, since it takes only recorded steps.
-    var stallOfRetryByPosition: RunStall? {
+    package var stallOfRetryByPosition: RunStall? {
         self.isRetryByPosition && self.rows == nil && self.open?.undoing == nil ? .retryByPosition : nil
     }
 }
@@ -28,7 +28,7 @@ extension RunStall {
     /// Whether a retry could resolve it. Otherwise its hint says what to do.
     package var allowsRetry: Bool { self.reason != Self.retryByPosition.reason }
 
-    static var retryByPosition: RunStall {
+    package static var retryByPosition: RunStall {
         var stall = RunStall(
             at: nil, "the run is a retry that matches steps by position, which could repeat one effect and skip another"
         )
@@ -39,7 +39,7 @@ extension RunStall {
 
 extension RunHistory {
     /// Whether its journal and its table have the facts of all steps that may have taken effect.
-    var hasFacts: Bool {
+    package var hasFacts: Bool {
         guard let lineage = self.record.lineage, !self.record.isRetryByPosition else { return false }
         return lineage.hasTable == true
             || self.steps.values.allSatisfy {
@@ -48,12 +48,12 @@ extension RunHistory {
     }
 
     /// Whether a retry can recognize its steps. The rows of a batch need no facts, since they keep their index.
-    var hasRecognizableSteps: Bool { self.record.rows != nil || self.hasFacts }
+    package var hasRecognizableSteps: Bool { self.record.rows != nil || self.hasFacts }
 
     /// Throws unless a retry or a fork can recognize its steps.
     ///
     /// - Parameter call: the key of the step whose child it is, if an ancestor is being retried.
-    func checkHasRecognizableSteps(calledAt call: String? = nil) throws(MeshError) {
+    package func checkHasRecognizableSteps(calledAt call: String? = nil) throws(MeshError) {
         guard !self.hasRecognizableSteps else { return }
         let cause =
             self.record.isRetryByPosition
@@ -75,7 +75,7 @@ extension RunHistory {
     }
 
     /// The slot of an undo step in a retry by position, if the step that it undoes has moved from another key.
-    func slot(ofUndoByPosition start: StepStart) -> String? {
+    package func slot(ofUndoByPosition start: StepStart) -> String? {
         guard self.record.lineage?.steps != nil else { return nil }
         let key = String((start.of ?? start.key).trimmingPrefix(WorkerFrame.undoPrefix))
         return self.steps[key]?.start.slot.map { WorkerFrame.undoPrefix + $0 }

@@ -4,7 +4,7 @@ internal import MeshRuns
 ///
 /// A task sees its own failures, and may see those of the tasks that it has started. A task that starts later inherits
 /// what its creator has seen. A key's branch names its task.
-struct SeenFailures: Sendable {
+package struct SeenFailures: Sendable {
     private static let listedMax = 32
 
     /// The failures that no step has followed yet, under each branch that may see them.
@@ -15,14 +15,14 @@ struct SeenFailures: Sendable {
     private var known: Set<String>
     private var branches: Set<Substring> = [""]
 
-    init(in run: RunHistory) {
+    package init(in run: RunHistory) {
         let following = run.steps.values.filter { !$0.start.isBookkeeping }
         self.known = Set(following.flatMap { $0.start.facts?.saw ?? [] })
     }
 
-    var isEmpty: Bool { self.failures.isEmpty }
+    package var isEmpty: Bool { self.failures.isEmpty }
 
-    mutating func noteFailure(of key: String, isCancel: Bool) {
+    package mutating func noteFailure(of key: String, isCancel: Bool) {
         guard self.known.insert(key).inserted else { return }
         for branch in Self.branches(around: key) {
             self.failures[branch, default: []].insert(key)
@@ -31,7 +31,7 @@ struct SeenFailures: Sendable {
     }
 
     /// Nothing outside a step sees the failures inside it.
-    mutating func noteEnd(of key: String) {
+    package mutating func noteEnd(of key: String) {
         if !self.isEmpty { self.remove(self.failures[Substring(key + "/")] ?? []) }
     }
 
@@ -40,7 +40,7 @@ struct SeenFailures: Sendable {
     /// - Parameters:
     ///   - cause: the outcome after which the function has asked, if the worker has named it.
     ///   - isFollowing: false for a step that only passes a failure on, such as a pause, or that is recorded.
-    mutating func note(_ start: StepStart, after cause: String?, isFollowing: Bool) -> [String]? {
+    package mutating func note(_ start: StepStart, after cause: String?, isFollowing: Bool) -> [String]? {
         let around = Self.branches(around: start.key)
         let task = around.last(where: self.branches.contains) ?? ""
         if !start.isBookkeeping {

@@ -1,5 +1,5 @@
 package import MeshAPI
-internal import MeshCore
+package import MeshCore
 internal import MeshRuns
 
 /// A person's decision about a step that a retry cannot decide.
@@ -21,13 +21,13 @@ package struct RetryRequest: Sendable {
     /// By the keys of their steps. The key of a child's step follows that of the child and a slash.
     package var settlements: [String: Settlement] = [:]
     /// The settlements, once they are bound to their steps.
-    var settled = SettledSteps()
+    package var settled = SettledSteps()
     /// The run is a child that was undone, and starts from its beginning.
-    var restarts = false
+    package var restarts = false
     /// The run belongs to a run that was forked, and so do its children.
-    var borrowsChildren = false
+    package var borrowsChildren = false
     /// The run to fork is a completed child that was undone.
-    var isUndoneByAncestor = false
+    package var isUndoneByAncestor = false
 
     package init(forkingFrom step: String? = nil, acceptsChanges: Bool = false) {
         self.from = step
@@ -35,7 +35,7 @@ package struct RetryRequest: Sendable {
     }
 
     /// For the child in this slot.
-    func forChild(in slot: String) -> RetryRequest {
+    package func forChild(in slot: String) -> RetryRequest {
         var request = RetryRequest(acceptsChanges: self.acceptsChanges)
         request.matchesByInput = self.matchesByInput
         request.settled.rows = self.settled.rows.filter { $0.path?.first == slot }.map { row in
@@ -48,8 +48,8 @@ package struct RetryRequest: Sendable {
 }
 
 /// Settlements as rows of a table, so that each binds to its step's name and input, and lasts until a step claims it.
-struct SettledSteps: Sendable {
-    var rows: [EarlierStep] = [] {
+package struct SettledSteps: Sendable {
+    package var rows: [EarlierStep] = [] {
         didSet { self.slots = Set(self.rows.map { $0.path?.first ?? $0.slot }) }
     }
     private var slots: Set<String> = []
@@ -86,15 +86,15 @@ struct SettledSteps: Sendable {
 }
 
 /// A run with the indexes that let each of many settlements find its step in constant time.
-struct RunToSettle {
-    let run: RunHistory
+package struct RunToSettle {
+    package let run: RunHistory
     let undone: UndoneSteps
     private let steps: [RunHistory.Step]
     private let byKey: [String: TriedStep]
     /// The questions and children of the journal and of the table, by the keys, slots and calls that contain them.
     private var asking: [String: [RunHistory.Step]] = [:]
 
-    init(_ run: RunHistory) {
+    package init(_ run: RunHistory) {
         self.run = run
         self.steps = run.orderedSteps.filter { $0.start.kind != .undo }
         self.undone = UndoneSteps(in: run)
@@ -129,7 +129,7 @@ struct RunToSettle {
     ///
     /// A result stands for all that the step would have asked. An execution uses the step's approvals a second time, but
     /// a child that is resumed or starts anew keeps to its own answers.
-    func steps(decidedBy row: EarlierStep) -> [RunHistory.Step] {
+    package func steps(decidedBy row: EarlierStep) -> [RunHistory.Step] {
         let start = row.start
         let candidates = self.run.record.stall?.doubts?.first { $0.start.key == start.key }?.candidates ?? []
         let call = start.call.map(Self.name)
@@ -146,7 +146,7 @@ struct RunToSettle {
 
 extension Settlement {
     /// The row for a step of this run. Throws unless the step can be settled.
-    func row(for key: String, in owner: RunToSettle) throws(MeshError) -> EarlierStep {
+    package func row(for key: String, in owner: RunToSettle) throws(MeshError) -> EarlierStep {
         let run = owner.run
         var row: EarlierStep
         if let doubt = run.record.stall?.doubt(named: key) {

@@ -6,41 +6,43 @@ package struct StepFacts: Codable, Sendable {
     static let allFailures = "*"
 
     /// The keys of the failures that its task had seen, and had not yet followed with a step.
-    var saw: [String]?
+    package var saw: [String]?
     /// Its branch has several tasks, so a task may have seen further failures by way of another.
-    var sharesBranch: Bool?
+    package var sharesBranch: Bool?
     /// Its digest does not show what it works on.
-    var isHidden: Bool?
+    package var isHidden: Bool?
     /// A digest of the input that `StepStart.digest` omits, such as a child's session or a question's prompt.
-    var item: String?
+    package var item: String?
 
     // MARK: In a retry
 
     /// The slot of the row in the table that it has claimed.
-    var claims: String?
+    package var claims: String?
     /// It hides its input, and was taken for the only earlier step of its name.
-    var isGuess: Bool?
+    package var isGuess: Bool?
     /// A person has decided that it executes.
-    var isSettled: Bool?
+    package var isSettled: Bool?
     /// It has drawn a value that the earlier run did not have, such as a uuid or a model's answer.
-    var isDrawn: Bool?
+    package var isDrawn: Bool?
     /// An execution of it in an earlier run may have taken effect.
-    var hadEffect: Bool?
+    package var hadEffect: Bool?
     /// What its earlier child has left for a new start.
-    var outline: ChildOutline?
+    package var outline: ChildOutline?
     /// See `StepOrder`.
-    var rank: Int?
+    package var rank: Int?
 
     // MARK: On a copy
 
     /// Names the step or the model's call around it; see `StepStart.scope(slot:)`.
-    var scope: String?
+    package var scope: String?
     /// Its position identifies it only until the paths part.
-    var isProvisional: Bool?
+    package var isProvisional: Bool?
     /// It was approved for one execution.
-    var isApproved: Bool?
+    package var isApproved: Bool?
     /// Its child belongs to a run that was forked, so a retry copies that child and leaves it as it is.
-    var isBorrowed: Bool?
+    package var isBorrowed: Bool?
+
+    package init() {}
 
     private enum CodingKeys: String, CodingKey {
         case saw, sharesBranch, isHidden, item, claims, isGuess, isSettled, isDrawn, hadEffect, outline, rank
@@ -50,7 +52,7 @@ package struct StepFacts: Codable, Sendable {
 
 extension StepStart {
     /// It only steers a replay, and has no row in a table.
-    var isBookkeeping: Bool {
+    package var isBookkeeping: Bool {
         self.kind.isDecision || self.kind.isBesideModel
             || [.sleep, .timeout, .recover, .patch, .note, .refused, .body, .undo].contains(self.kind)
     }
@@ -58,16 +60,16 @@ extension StepStart {
     var asksModel: Bool { self.kind == .model || self.purpose?.kind == .model }
 
     /// It gives another value each time that it executes.
-    var draws: Bool { self.asksModel || [.now, .random, .uuid].contains(self.kind) }
+    package var draws: Bool { self.asksModel || [.now, .random, .uuid].contains(self.kind) }
 
     /// It runs a user's code or reaches another system. A Swift step has its name as its kind.
-    var mayTakeEffect: Bool {
+    package var mayTakeEffect: Bool {
         [.tool, .agent, .actor, .remoteAgent, .divert].contains(self.kind)
             || self.work != nil && !self.isBookkeeping && !self.draws && self.kind != .graph
     }
 
     /// The key of the first try, also for the pause between two tries.
-    var firstKey: String {
+    package var firstKey: String {
         guard self.kind == .sleep, self.key.hasSuffix("~wait"), let mark = self.key.dropLast(5).lastIndex(of: "~")
         else { return self.of ?? self.key }
         return String(self.key[..<mark])
@@ -76,7 +78,7 @@ extension StepStart {
     /// Names the model's call that it serves, or else the step around it, in the same way in every retry.
     ///
     /// - Parameter slot: gives the slot of the step with a key, or nil if no step that encloses others has that key.
-    func scope(slot: (String) -> String?) -> String? {
+    package func scope(slot: (String) -> String?) -> String? {
         if let call = self.call { return "\(slot(call.step) ?? call.step)/\(call.index)" }
         for key in StepKey.outerKeys(of: self.key).reversed() {
             if let found = slot(key) { return found }

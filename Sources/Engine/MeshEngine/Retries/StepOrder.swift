@@ -4,15 +4,15 @@ internal import MeshRuns
 ///
 /// The journal of a retry does not show it: the copies come first, although the function may have executed other steps
 /// between them. So each copy has a rank, and a step that executes gets the rank of the copy before it.
-struct StepOrder {
+package struct StepOrder {
     /// Follows an attempt through the copies of its retry.
-    struct Progress: Sendable {
+    package struct Progress: Sendable {
         /// The highest rank that was reached in each branch, including the branches inside it.
         private var highest: [String: Int] = [:]
         /// Likewise, the rank of its first copy.
         private var lowest: [String: Int] = [:]
 
-        init(in run: RunHistory) {
+        package init(in run: RunHistory) {
             for (key, step) in run.steps where step.isCopied {
                 guard let rank = step.start.facts?.rank else { continue }
                 for branch in Self.branches(of: key) { self.lowest[branch] = min(self.lowest[branch] ?? rank, rank) }
@@ -20,7 +20,7 @@ struct StepOrder {
         }
 
         /// Call it for each step that the function asks for. Returns the step's rank, unless no copy has one.
-        mutating func note(_ key: String, recordedRank: Int?) -> Int? {
+        package mutating func note(_ key: String, recordedRank: Int?) -> Int? {
             guard !self.lowest.isEmpty else { return nil }
             let branches = Self.branches(of: key)
             let rank = recordedRank ?? self.rank(ofNewStepIn: branches)

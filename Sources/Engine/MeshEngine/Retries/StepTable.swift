@@ -3,18 +3,25 @@ internal import MeshRuns
 /// Recognizes a retry's steps among those of the earlier runs (docs/reference/retries.md).
 ///
 /// `verdict(for:)` is the whole rule. Everything else keeps the indexes with which it takes constant time.
-struct StepTable: Sendable {
+package struct StepTable: Sendable {
     /// A step that the function asks for.
-    struct Request {
-        var start: StepStart
-        var isOnce = false
+    package struct Request {
+        package var start: StepStart
+        package var isOnce = false
         /// The row with this key has been shown to be the same step, since the paths have not parted.
-        var isInPlace = false
+        package var isInPlace = false
         /// The person has said that another input means another effect, and its task has drawn no new value.
-        var differsByInput = false
+        package var differsByInput = false
+
+        package init(start: StepStart, isOnce: Bool = false, isInPlace: Bool = false, differsByInput: Bool = false) {
+            self.start = start
+            self.isOnce = isOnce
+            self.isInPlace = isInPlace
+            self.differsByInput = differsByInput
+        }
     }
 
-    enum Verdict: Equatable {
+    package enum Verdict: Equatable {
         /// It gets the end of this row.
         case recorded(Int)
         /// It executes with the idempotency key of this row. A child is resumed.
@@ -52,8 +59,8 @@ struct StepTable: Sendable {
         case hidden(Name)
     }
 
-    private(set) var rows: [EarlierStep] = []
-    private(set) var claimed: Set<Int> = []
+    package private(set) var rows: [EarlierStep] = []
+    package private(set) var claimed: Set<Int> = []
     private var bySlot: [String: Int] = [:]
     private var byKey: [String: Int] = [:]
     private var byScope: [String: [Int]] = [:]
@@ -70,7 +77,7 @@ struct StepTable: Sendable {
     /// A step has got a slot that is not its key.
     private var hasMoved = false
 
-    func verdict(for request: Request) -> Verdict {
+    package func verdict(for request: Request) -> Verdict {
         guard let index = self.find(request) else {
             let candidates = self.candidates(for: request)
             return candidates.isEmpty ? .new : .unsettled(candidates)
@@ -135,11 +142,11 @@ struct StepTable: Sendable {
     // MARK: Reading
 
     /// The unclaimed row that is still in place at this key.
-    func row(at key: String) -> Int? { self.byKey[key].flatMap { self.claimed.contains($0) ? nil : $0 } }
+    package func row(at key: String) -> Int? { self.byKey[key].flatMap { self.claimed.contains($0) ? nil : $0 } }
 
-    func row(withSlot slot: String) -> Int? { self.bySlot[slot] }
+    package func row(withSlot slot: String) -> Int? { self.bySlot[slot] }
 
-    func hasUndoneStep(inside row: EarlierStep) -> Bool {
+    package func hasUndoneStep(inside row: EarlierStep) -> Bool {
         (self.byScope[row.slot] ?? []).map { self.rows[$0] }.contains {
             $0.outcome == .undone || $0.start.key.count > row.start.key.count && self.hasUndoneStep(inside: $0)
         }
@@ -153,20 +160,20 @@ struct StepTable: Sendable {
     }
 
     /// Whether an earlier run may have sent the idempotency key of this slot.
-    func hasUsed(slot: String) -> Bool { self.slots.contains(slot) }
+    package func hasUsed(slot: String) -> Bool { self.slots.contains(slot) }
 
     /// How many steps of this name the earlier runs had in its scope, or with `byInput` of its name and input.
-    func count(like start: StepStart, byInput: Bool = false) -> Int {
+    package func count(like start: StepStart, byInput: Bool = false) -> Int {
         var name = Self.name(of: start, in: Self.scope(of: start))
         if byInput { name.input = Self.inputs(of: start).first }
         return self.counts[name] ?? 0
     }
 
     /// Every further step is new, and has the idempotency key of its position.
-    var isExhausted: Bool { self.claimed.count == self.rows.count && !self.hasMoved && self.guesses.isEmpty }
+    package var isExhausted: Bool { self.claimed.count == self.rows.count && !self.hasMoved && self.guesses.isEmpty }
 
     /// The effects that no step has claimed, in order.
-    var unclaimedEffects: [EarlierStep] {
+    package var unclaimedEffects: [EarlierStep] {
         self.rows.indices.filter { !self.claimed.contains($0) }.map { self.rows[$0] }.filter(Self.isOpenEffect)
     }
 
@@ -181,7 +188,7 @@ struct StepTable: Sendable {
     }
 
     /// - Parameter isCounted: the step was a copy until now.
-    mutating func add(_ row: EarlierStep, isCounted: Bool = false) {
+    package mutating func add(_ row: EarlierStep, isCounted: Bool = false) {
         guard row.path == nil else { return }
         let index = self.rows.count
         self.rows.append(row)
@@ -200,7 +207,7 @@ struct StepTable: Sendable {
     }
 
     /// - Parameter start: the step that claims it. Its `copy` says whether it has got the recorded end.
-    mutating func claim(_ index: Int, by start: StepStart) {
+    package mutating func claim(_ index: Int, by start: StepStart) {
         guard self.claimed.insert(index).inserted else { return }
         let row = self.rows[index]
         self.hasMoved = self.hasMoved || start.slot != nil || start.effect != row.slot
@@ -218,7 +225,7 @@ struct StepTable: Sendable {
     }
 
     /// The key of this row no longer identifies it.
-    mutating func displace(_ index: Int) {
+    package mutating func displace(_ index: Int) {
         self.rows[index].set(.inPlace, false)
         if self.byKey[self.rows[index].start.key] == index { self.byKey[self.rows[index].start.key] = nil }
     }
@@ -270,7 +277,7 @@ struct StepTable: Sendable {
     }
 
     static func showsInput(_ start: StepStart) -> Bool { self.sight(of: start) == .shown }
-    static func hidesInput(_ start: StepStart) -> Bool { self.sight(of: start) == .hidden }
+    package static func hidesInput(_ start: StepStart) -> Bool { self.sight(of: start) == .hidden }
 
     /// Its own comes first. The others have the id of an earlier run in place of this run's.
     private static func inputs(of start: StepStart) -> [String] {
@@ -302,7 +309,7 @@ struct StepTable: Sendable {
 
 extension StepTable {
     /// With the claims of the steps that the run has taken so far.
-    init(of run: RunHistory) {
+    package init(of run: RunHistory) {
         let steps = run.orderedSteps
         for step in steps where step.isCopied { self.count(step.start) }
         for row in run.earlier { self.add(row) }

@@ -1,15 +1,15 @@
 internal import MeshRuns
 
 /// The steps of a run whose effects were undone.
-struct UndoneSteps {
+package struct UndoneSteps {
     /// With the keys of their first tries.
-    let keys: Set<String>
+    package let keys: Set<String>
     private let outerKeys: Set<String>
 
     /// The last try of an undo says whether it worked. A child's result is void once its undo has begun.
     ///
     /// - Parameter byAncestor: another run has undone this completed one.
-    init(in run: RunHistory, byAncestor: Bool = false) {
+    package init(in run: RunHistory, byAncestor: Bool = false) {
         var keys = run.steps.values.filter { $0.start.kind == .undo && ($0.hasSucceeded || $0.start.child != nil) }
             .map { String(($0.start.of ?? $0.start.key).dropFirst(WorkerFrame.undoPrefix.count)) }
         if byAncestor { keys += run.undoable.map(\.start.key) }
@@ -18,7 +18,7 @@ struct UndoneSteps {
     }
 
     /// The steps inside a step are undone with it.
-    func contains(_ step: RunHistory.Step) -> Bool {
+    package func contains(_ step: RunHistory.Step) -> Bool {
         !self.keys.isEmpty
             && ([step.start.of ?? step.start.key] + StepKey.outerKeys(of: step.start.key))
                 .contains(where: self.keys.contains)

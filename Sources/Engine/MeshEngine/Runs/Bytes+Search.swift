@@ -1,6 +1,6 @@
 extension [UInt8] {
     /// Whether the text occurs in these bytes. The standard library's generic search is far slower.
-    func holds(_ text: String) -> Bool {
+    package func holds(_ text: String) -> Bool {
         let wanted = Array(text.utf8)
         let bytes = self.span
         guard let first = wanted.first, bytes.count >= wanted.count else { return wanted.isEmpty }

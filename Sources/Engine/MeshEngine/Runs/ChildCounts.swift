@@ -1,4 +1,4 @@
-internal import MeshAPI
+package import MeshAPI
 internal import MeshRuns
 
 /// The calls of other agents that a run has begun, by their outcomes.
@@ -38,7 +38,7 @@ public struct ChildCounts: Codable, Equatable, Sendable, CustomStringConvertible
         self.open += 1
     }
 
-    mutating func forgetStarts(_ count: Int) {
+    package mutating func forgetStarts(_ count: Int) {
         self.total -= count
         self.open -= count
     }
@@ -59,7 +59,7 @@ public struct ChildCounts: Codable, Equatable, Sendable, CustomStringConvertible
     }
 
     /// Ends the step of a child that was canceled.
-    static func cancelError(of agent: String) -> AgentError {
+    package static func cancelError(of agent: String) -> AgentError {
         AgentError(.childCanceled, "the run of \(agent) was canceled")
     }
 }

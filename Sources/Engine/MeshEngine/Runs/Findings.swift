@@ -7,10 +7,23 @@ package struct Findings: Codable, Sendable {
     /// With it, `attachments` name files of the workspace, and have no blob of their own.
     package var workspace: WorkspaceChange?
     /// These four are set only on their way from a child to its parent's step.
-    var isTruncated: Bool?
+    package var isTruncated: Bool?
     package var account: EffectAccount?
-    var hasEffect: Bool?
-    var outline: ChildOutline?
+    package var hasEffect: Bool?
+    package var outline: ChildOutline?
+
+    package init(
+        attachments: Attachments? = nil, sources: [RunSource]? = nil, workspace: WorkspaceChange? = nil,
+        isTruncated: Bool? = nil, account: EffectAccount? = nil, hasEffect: Bool? = nil, outline: ChildOutline? = nil
+    ) {
+        self.attachments = attachments
+        self.sources = sources
+        self.workspace = workspace
+        self.isTruncated = isTruncated
+        self.account = account
+        self.hasEffect = hasEffect
+        self.outline = outline
+    }
 
     private enum CodingKeys: String, CodingKey {
         case attachments, sources, workspace, isTruncated, account, hasEffect, outline
@@ -44,10 +57,10 @@ extension RunHistory {
     }
 
     /// Those of its own steps and of its children.
-    var sources: [RunSource] { RunSource.merging(self.findings.flatMap { $0.findings.sources ?? [] }) }
+    package var sources: [RunSource] { RunSource.merging(self.findings.flatMap { $0.findings.sources ?? [] }) }
 
     /// Whether the last of its model calls and children reached a token limit.
-    var endsTruncated: Bool {
+    package var endsTruncated: Bool {
         let answers = self.steps.values.filter { [.model, .agent].contains($0.start.kind) && $0.end?.error == nil }
         return answers.max { $0.index < $1.index }?.end?.isTruncated == true
     }

@@ -1,7 +1,7 @@
 package import MeshAPI
 package import MeshRuns
 package import MeshStore
-internal import MeshWorkspaces
+package import MeshWorkspaces
 
 /// One entry of a run's journal. This is a stored format: fields may be added, as optionals, and never renamed.
 package enum JournalEntry: Codable, Sendable {
@@ -27,12 +27,19 @@ package enum JournalEntry: Codable, Sendable {
 }
 
 package struct AttemptStart: Codable, Sendable {
-    var number: Int
+    package var number: Int
     /// The node's id, and its name at that time.
-    var host: String
-    var node: String
+    package var host: String
+    package var node: String
     /// The run was parked before; otherwise a later attempt replaces one that was interrupted.
     package var wasParked: Bool?
+
+    package init(number: Int, host: String, node: String, wasParked: Bool? = nil) {
+        self.number = number
+        self.host = host
+        self.node = node
+        self.wasParked = wasParked
+    }
 
     private enum CodingKeys: String, CodingKey { case number, host, node, wasParked }
 }
@@ -46,40 +53,40 @@ package struct StepEnd: Codable, Sendable {
     /// The position in the live buffer at which `text` begins, if chunks were withdrawn before it.
     package var firstItem: Int?
     /// The position there after the last progress or reasoning, which a reader fetches before it passes this end.
-    var progressEnd: Int?
+    package var progressEnd: Int?
     @Boxed package var usage: Usage? = nil
     /// The model that `usage` belongs to, if it is known.
     package var model: String?
     /// A model's answer ended at its token limit.
-    var isTruncated: Bool?
+    package var isTruncated: Bool?
     /// Some of its tokens have no known price.
     package var isUnpriced: Bool?
     /// What the step's model requests had to leave out.
-    var warnings: [String]?
+    package var warnings: [String]?
     /// Random for each answer to a question, so that its sender can tell whether it was the first.
     package var token: String?
     /// What the step wrote below `/state`.
-    var files: [String: FileWrite]?
+    package var files: [String: FileWrite]?
     /// What a worker's step changed in its arguments. Only a replay or an evaluation gets it.
     package var changes: RawJSON?
     /// A `StepRecord`. Only those who show it or add to it parse it.
     package var record: RawJSON?
     /// Holds the result, the text, the files, the changes and the record if they are large.
-    @Boxed var blob: Blob? = nil
+    @Boxed package var blob: Blob? = nil
     @Boxed package var findings: Findings? = nil
     /// The step has succeeded, and must be undone if the run is stopped.
     package var undo: Bool?
     /// It has read its idempotency key, or it is a child that has had an effect.
-    var hasEffect: Bool?
+    package var hasEffect: Bool?
     /// Only of a child that has had an effect, and has not completed.
-    @Boxed var outline: ChildOutline? = nil
+    @Boxed package var outline: ChildOutline? = nil
     /// Only of a child.
     @Boxed package var effects: ChildEffects? = nil
     /// Only of a child. One that has completed without an effect has none.
     @Boxed package var account: EffectAccount? = nil
     /// Only if its sandbox has used the network.
-    @Boxed var network: NetworkUse? = nil
-    var at: UInt64 = 0
+    @Boxed package var network: NetworkUse? = nil
+    package var at: UInt64 = 0
     /// Not stored: its reader has left out the values that `blob` would hold; see `ValueRoom`.
     package var isAbridged = false
 
@@ -103,34 +110,60 @@ package struct StepEnd: Codable, Sendable {
 }
 
 package struct RunEnd: Codable, Sendable {
-    var status: RunStatus
-    var output: RawJSON?
+    package var status: RunStatus
+    package var output: RawJSON?
     /// The output is the text of this step, and is not stored twice.
-    var outputStep: String?
+    package var outputStep: String?
     @Boxed package var error: AgentError? = nil
     /// The key of the step whose error the function has passed on.
     package var failedStep: String?
     /// How many entries the journal had when a cancel or a timeout stopped the run.
     package var stopIndex: Int?
     /// Holds a large output.
-    @Boxed var blob: Blob? = nil
+    @Boxed package var blob: Blob? = nil
     /// For the run actor to hand on, and not stored: the parent's copy of a large output, and the changes to `/state`.
-    @Boxed var parentBlob: Blob? = nil
-    var files: [FileChange]?
+    @Boxed package var parentBlob: Blob? = nil
+    package var files: [FileChange]?
     /// Likewise, the session's copy of the files in the exchange.
-    @Boxed var sessionBlob: Blob? = nil
+    @Boxed package var sessionBlob: Blob? = nil
     /// Likewise, what the session needs to know about the exchange, and the ends of the runs that have steered this one.
-    @Boxed var change: EntryChange? = nil
-    var joined: [RunEnd]?
+    @Boxed package var change: EntryChange? = nil
+    package var joined: [RunEnd]?
     /// Likewise, what the parent's step inherits.
-    @Boxed var findings: Findings? = nil
+    @Boxed package var findings: Findings? = nil
     /// Likewise, that the parent's attempt gets the output directly.
-    var isHandedOver: Bool?
+    package var isHandedOver: Bool?
     /// Likewise, the files that the session has from now on.
-    @Boxed var sessionFiles: SnapshotHold? = nil
+    @Boxed package var sessionFiles: SnapshotHold? = nil
     /// What has changed in a session's workspace after the run's last step.
-    @Boxed var workspace: WorkspaceChange? = nil
+    @Boxed package var workspace: WorkspaceChange? = nil
     package var at: UInt64 = 0
+
+    package init(
+        status: RunStatus, output: RawJSON? = nil, outputStep: String? = nil, error: AgentError? = nil,
+        failedStep: String? = nil, stopIndex: Int? = nil, blob: Blob? = nil, parentBlob: Blob? = nil,
+        files: [FileChange]? = nil, sessionBlob: Blob? = nil, change: EntryChange? = nil, joined: [RunEnd]? = nil,
+        findings: Findings? = nil, isHandedOver: Bool? = nil, sessionFiles: SnapshotHold? = nil,
+        workspace: WorkspaceChange? = nil, at: UInt64 = 0
+    ) {
+        self.status = status
+        self.output = output
+        self.outputStep = outputStep
+        self.error = error
+        self.failedStep = failedStep
+        self.stopIndex = stopIndex
+        self.blob = blob
+        self.parentBlob = parentBlob
+        self.files = files
+        self.sessionBlob = sessionBlob
+        self.change = change
+        self.joined = joined
+        self.findings = findings
+        self.isHandedOver = isHandedOver
+        self.sessionFiles = sessionFiles
+        self.workspace = workspace
+        self.at = at
+    }
 
     private enum CodingKeys: String, CodingKey {
         case status, output, outputStep, error, failedStep, blob, parentBlob, files, sessionBlob, findings, at
@@ -139,5 +172,5 @@ package struct RunEnd: Codable, Sendable {
 }
 
 extension Question {
-    static func id(at step: String, of run: String) -> String { String(digest(run, step).prefix(12)) }
+    package static func id(at step: String, of run: String) -> String { String(digest(run, step).prefix(12)) }
 }

@@ -1,5 +1,3 @@
-internal import MeshAPI
-internal import MeshRuns
 internal import MeshStore
 
 /// Moves a run to the `rate` and `max_concurrency` that its agent has now, although it keeps a copy of its definition.
@@ -90,14 +88,6 @@ extension OpenRun.Gates {
 }
 
 extension Gate {
-    /// Equal for equal limits, and nil for none.
-    static func signature(of gates: [Gate]) -> String? {
-        let parts = gates.filter { !$0.isSession }.map {
-            $0.rate?.rawValue ?? "\($0.capacity) \($0.key?.rawValue ?? "")\($0.isKept == true ? "!" : "")"
-        }
-        return parts.isEmpty ? nil : parts.joined(separator: ",")
-    }
-
     /// Whether one actor serves both, for a run of one agent.
     fileprivate func isSame(as other: Gate) -> Bool {
         (self.rate == nil) == (other.rate == nil) && self.key == other.key

@@ -1,5 +1,5 @@
 internal import MeshAPI
-internal import MeshCore
+package import MeshCore
 internal import MeshRuns
 
 /// A run's place among the runs that continue or retry one another. A stored format, like `JournalEntry`.
@@ -20,8 +20,8 @@ package struct Lineage: Codable, Sendable {
     /// The run that has taken over.
     package var next: String?
     /// Only in the first run: the latest, and whether that is open.
-    var latest: String?
-    var isOpen: Bool?
+    package var latest: String?
+    package var isOpen: Bool?
     /// What the idempotency keys of steps are made of. The start of the run carries it, so a start that is repeated after
     /// a restore gives the same keys.
     package var identity: String?
@@ -38,15 +38,15 @@ package struct Lineage: Codable, Sendable {
     /// The runs that may have executed its copied steps, the first one first.
     package var earlier: [String]?
     /// It is a retry that recognizes steps by a `StepTable`. See `RunRecord.isRetryByPosition` for any other.
-    var hasTable: Bool?
+    package var hasTable: Bool?
     /// A person has said that a step with another input is another effect.
-    var matchesByInput: Bool?
+    package var matchesByInput: Bool?
     /// It retries a run that continues another.
-    var wasContinued: Bool?
+    package var wasContinued: Bool?
     /// The latest of the runs that it continues which has steps to undo.
-    var undoable: String?
+    package var undoable: String?
     /// The first rows of the table of a child that replaces an expired one.
-    var outline: ChildOutline?
+    package var outline: ChildOutline?
     /// Where a retry's exchange stands in its session, if that is behind the exchanges that the retry sees.
     package var position: Int?
     /// It repeats a child that shared its parent's workspace. It may have no parent itself.
@@ -70,10 +70,10 @@ package struct Lineage: Codable, Sendable {
         case hasTable, matchesByInput, wasContinued, outline, undoable
     }
 
-    var successor: String? { self.latest ?? self.next }
+    package var successor: String? { self.latest ?? self.next }
 
     /// Its journal and its table lack the steps of a run that has continued.
-    var followsContinuation: Bool { self.continuedFrom != nil || self.wasContinued == true }
+    package var followsContinuation: Bool { self.continuedFrom != nil || self.wasContinued == true }
 
     /// The same for a step and for its undo.
     package static func mark(_ key: String) -> String {
@@ -85,18 +85,18 @@ package struct Lineage: Codable, Sendable {
         return String(digest(key, step.name ?? "").prefix(10))
     }
 
-    func hasBegun(_ step: StepStart) -> Bool {
+    package func hasBegun(_ step: StepStart) -> Bool {
         self.begun.map { $0.contains(Self.everyStep) || $0.contains(Self.mark(step)) } ?? false
     }
 
-    static func tooFast(_ id: String) -> MeshError {
+    package static func tooFast(_ id: String) -> MeshError {
         MeshError(.unavailable, "run \(id) continues as new runs faster than they can be followed", hint: "try again")
     }
 }
 
 extension RunRequest {
     /// Fixes the idempotency keys of the run's steps, unless the request has them already.
-    mutating func identify(as identity: String) {
+    package mutating func identify(as identity: String) {
         if self.lineage == nil { self.lineage = Lineage(identity: identity) }
     }
 }
@@ -114,30 +114,9 @@ extension RunRecord {
     }
 
     /// The same in every execution of the step, also in a retry of the run.
-    func idempotencyKey(of step: StepStart, in run: String) -> String {
+    package func idempotencyKey(of step: StepStart, in run: String) -> String {
         let key = step.effect
         let count = self.lineage?.undone.map { [mark = Lineage.mark(key)] in $0.count { $0 == mark } } ?? 0
         return digest(self.identity(of: run) + (count == 0 ? "" : " \(count)"), key)
-    }
-}
-
-extension AgentService {
-    package var continuations: Continuations { Continuations(service: self) }
-
-    /// The run that has taken over from this one, after all continuations and retries; the id itself if none has.
-    public func latest(of id: String) async throws -> String {
-        guard var lineage = try await self.actors.record(of: id)?.lineage, lineage.next != nil else { return id }
-        if let origin = lineage.origin, let latest = try await self.actors.record(of: origin)?.lineage?.latest,
-            latest != id
-        {
-            lineage.latest = latest
-        }
-        var id = id
-        for _ in 0..<Lineage.hopsMax {
-            guard let successor = lineage.successor else { return id }
-            id = successor
-            lineage = try await self.actors.record(of: id)?.lineage ?? Lineage()
-        }
-        throw Lineage.tooFast(id)
     }
 }

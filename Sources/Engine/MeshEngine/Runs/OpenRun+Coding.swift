@@ -141,7 +141,7 @@ extension OpenRun: Codable {
         try list(.unsettled, self.unsettled.keys)
     }
 
-    static func countDecoded(_ count: Int) {
+    package static func countDecoded(_ count: Int) {
         Counter(label: "meshnode_run_records_decoded_total").increment(by: count)
     }
 }

@@ -1,12 +1,12 @@
-internal import MeshAPI
+package import MeshAPI
 internal import MeshRuns
 
 /// What a brief list shows of a value.
-enum Preview {
+package enum Preview {
     private static let length = 200
 
     /// A short value as it is, and the start of a longer one as a text.
-    static func of(_ value: JSONValue) -> JSONValue {
+    package static func of(_ value: JSONValue) -> JSONValue {
         let text = value.text
         return text.unicodeScalars.dropFirst(Self.length).isEmpty
             ? value : .string(text.clipped(to: Self.length - 1) + "…")

@@ -7,6 +7,8 @@ package final class RecentRecords: Sendable {
 
     private let records = Mutex<[String: (stored: [UInt8], record: RunRecord)]>([:])
 
+    package init() {}
+
     /// Only while the run executes. Decoding derives its other phases from its gates.
     func keep(_ record: RunRecord, of run: String, storedAs bytes: [UInt8]) {
         guard record.open?.claim != nil, bytes.count <= Self.bytesMax else { return }

@@ -1,7 +1,7 @@
 package import MeshAPI
-internal import MeshCore
+package import MeshCore
 package import MeshRuns
-internal import MeshStore
+package import MeshStore
 package import MeshWorkers
 package import MeshWorkspaces
 
@@ -150,7 +150,7 @@ package struct RunActor: CommandActor {
         }
     }
 
-    enum Verdict: Codable, Equatable, Sendable {
+    package enum Verdict: Codable, Equatable, Sendable {
         case accepted(attempt: Int)
         /// The attempt goes on, but this request was not carried out.
         case declined
@@ -158,17 +158,19 @@ package struct RunActor: CommandActor {
         case stale
     }
 
-    static let recordKey = "run"
+    package static let recordKey = "run"
     static let definitionKey = "definition"
 
-    let host: any RunActorHost
+    package let host: any RunActorHost
+
+    package init(host: any RunActorHost) { self.host = host }
 
     /// Its one read is short, and the commands of steps should not be decoded twice.
-    var readBytesMax: Int { 64 }
+    package var readBytesMax: Int { 64 }
 
-    func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
+    package func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
 
-    func demand(of command: Command) -> MessageDemand {
+    package func demand(of command: Command) -> MessageDemand {
         switch command {
         case .watch, .cancel, .interrupt, .skipUndo, .delete, .webhooks(nil, _): .nothing
         case .claimClosing: .nothing
@@ -179,7 +181,7 @@ package struct RunActor: CommandActor {
         }
     }
 
-    func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
+    package func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         if case .read(let index, let bytes) = command {
             let lines = turn.snapshot(from: index, bytesMax: bytes ?? SegmentedLog.pageBytesMax)
             turn.answer.reply = Lines.join(line: lines[0], lines.dropFirst())
@@ -216,7 +218,7 @@ package struct RunActor: CommandActor {
     }
 
     /// A run that has ended, or is gone, ignores the outcome.
-    func heard(_ outcome: Outcome, for call: [UInt8], in turn: inout ActorTurn) throws(MeshError) {
+    package func heard(_ outcome: Outcome, for call: [UInt8], in turn: inout ActorTurn) throws(MeshError) {
         guard let ticket = try? JSON.decode(ActorMessage.Ticket.self, from: call) else { return }
         let recent = self.host.recentRecords.take(of: turn.runID, storedAs: turn.state[Self.recordKey])
         guard let record = try recent == nil ? turn.load(Self.recordKey, as: RunRecord.self) : recent else { return }
@@ -225,7 +227,7 @@ package struct RunActor: CommandActor {
         turn = run.commit()
     }
 
-    func answered(_ reference: String, in turn: inout ActorTurn) throws(MeshError) {
+    package func answered(_ reference: String, in turn: inout ActorTurn) throws(MeshError) {
         guard let dispatch = Int(reference), let record = try turn.load(Self.recordKey, as: RunRecord.self) else {
             return
         }
@@ -237,7 +239,7 @@ package struct RunActor: CommandActor {
 
 extension ActorTurn {
     /// The last segment of a run actor's path.
-    var runID: String {
+    package var runID: String {
         let path = self.path.description.utf8
         let start = path.lastIndex(of: UInt8(ascii: "/")).map(path.index(after:)) ?? path.startIndex
         return String(self.path.description[start...])

@@ -9,14 +9,14 @@ public struct RunHistory: Sendable {
         @Boxed package var start: StepStart
         /// The index of `start` in the journal.
         package var index: Int
-        var attempt: AttemptStart?
+        package var attempt: AttemptStart?
         @Boxed package var end: StepEnd? = nil
         /// The index of its first end in the journal.
         package var position: Int?
         /// The first end of a wait whose signal was given back. The function may have seen it.
         @Boxed package var received: StepEnd? = nil
         /// Also those of an attempt that was interrupted.
-        var writes: [NetworkWrite] = []
+        package var writes: [NetworkWrite] = []
 
         package var node: String { self.start.node ?? self.start.ranOn ?? self.attempt?.node ?? "" }
     }
@@ -27,7 +27,7 @@ public struct RunHistory: Sendable {
     package private(set) var count = 0
     package private(set) var input = JSONValue.null
     package private(set) var variables: [String: JSONValue] = [:]
-    private(set) var attempt: AttemptStart?
+    package private(set) var attempt: AttemptStart?
     package private(set) var steps: [String: Step] = [:]
     /// The last try of each spare step, by its effect. It stays when another step takes its key.
     private(set) var spares: [String: Step] = [:]
@@ -36,12 +36,12 @@ public struct RunHistory: Sendable {
     /// The keys of the steps that are in progress.
     package private(set) var openSteps: [String] = []
     /// The keys of the steps that have ended, by position.
-    private(set) var endedKeys: [String] = []
+    package private(set) var endedKeys: [String] = []
     /// The rows of a retry's table, whether or not a step has claimed them.
-    private(set) var earlier: [EarlierStep] = []
+    package private(set) var earlier: [EarlierStep] = []
     /// The indexes of those that are in place, by their slots.
     private var placedRows: [String: [Int]] = [:]
-    private(set) var notes: [ReplayNote] = []
+    package private(set) var notes: [ReplayNote] = []
     private(set) var guess = CallGuess()
     /// Those that are open, and all that were ever asked.
     package private(set) var questions: [Question] = []
@@ -49,9 +49,9 @@ public struct RunHistory: Sendable {
     @Boxed package private(set) var end: RunEnd?
 
     package let concealment: Concealment?
-    var isForBrowser = false
+    package var isForBrowser = false
     /// Entries were skipped, so the record's summary stands in for what they would add up to.
-    private(set) var isPartial = false
+    package private(set) var isPartial = false
 
     package init(id: String, record: RunRecord, concealment: Concealment? = nil) {
         self.id = id
@@ -60,7 +60,7 @@ public struct RunHistory: Sendable {
         if concealment == nil { for row in record.lineage?.outline?.rows ?? [] { self.add(row) } }
     }
 
-    mutating func update(_ record: RunRecord) { self.record = self.concealment?.applied(to: record) ?? record }
+    package mutating func update(_ record: RunRecord) { self.record = self.concealment?.applied(to: record) ?? record }
 
     private func shown(_ entry: JournalEntry) -> JournalEntry {
         let entry = self.isForBrowser ? entry.forBrowser(in: self) : entry
@@ -147,7 +147,7 @@ public struct RunHistory: Sendable {
 
     /// Returns the copies that have become rows. A repeat changes nothing.
     @discardableResult
-    mutating func part(_ parting: JournalEntry.Parting) -> [EarlierStep] {
+    package mutating func part(_ parting: JournalEntry.Parting) -> [EarlierStep] {
         for index in parting.rows.flatMap({ self.placedRows.removeValue(forKey: $0) ?? [] }) {
             self.earlier[index].set(.inPlace, false)
         }
@@ -164,7 +164,7 @@ public struct RunHistory: Sendable {
     }
 
     /// The step will be executed anew.
-    mutating func forget(_ key: String) { self.steps[key] = nil }
+    package mutating func forget(_ key: String) { self.steps[key] = nil }
 
     /// The completed copies whose keys other steps have taken, and that the function has not asked for elsewhere.
     package var displaced: [Step] {
@@ -286,5 +286,4 @@ public struct RunHistory: Sendable {
         self.record.changed ?? self.end?.at ?? self.steps.values.map { $0.end?.at ?? $0.start.at }.max()
             ?? self.record.created
     }
-
 }

@@ -188,3 +188,11 @@ extension RunMachine {
         self.admitted(by: gate, history: history)
     }
 }
+
+extension RunMachine {
+    /// Dispatches a run whose request the attempt actor has answered, or whose request was given up.
+    mutating func attemptActorAnswered(dispatch: Int) {
+        guard let open = self.record.open, open.dispatch == dispatch, !open.isParked else { return }
+        if open.claim == nil { self.dispatch() } else { self.dispatchAgain() }
+    }
+}

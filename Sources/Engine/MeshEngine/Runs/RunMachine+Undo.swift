@@ -177,5 +177,5 @@ extension RunMachine {
 }
 
 extension RunStall {
-    static let beforeUndo = RunStall(at: nil, "the code does not reach the steps that it must undo")
+    package static let beforeUndo = RunStall(at: nil, "the code does not reach the steps that it must undo")
 }

@@ -1,5 +1,5 @@
 internal import MeshAPI
-internal import MeshCore
+package import MeshCore
 internal import MeshRuns
 internal import MeshStore
 internal import MeshWorkspaces
@@ -121,7 +121,8 @@ package struct RunMachine {
     }
 
     /// The snapshot that a start with a claim and a time of creation will leave.
-    static func foresee(_ request: RunRequest, as run: String, _ host: any RunActorHost) throws(MeshError) -> [[UInt8]]
+    package static func foresee(_ request: RunRequest, as run: String, _ host: any RunActorHost) throws(MeshError)
+        -> [[UInt8]]
     {
         let turn = try self.start(
             request, ActorTurn(path: SystemPath.run(run), now: wallClock()), host, isForeseen: true)

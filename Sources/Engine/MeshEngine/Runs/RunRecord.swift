@@ -1,6 +1,6 @@
-internal import MeshAPI
+package import MeshAPI
 package import MeshRuns
-internal import MeshStore
+package import MeshStore
 package import MeshWorkers
 package import MeshWorkspaces
 
@@ -27,9 +27,14 @@ package struct RunRecord: Boxable, Codable, Sendable {
         }
     }
 
-    struct Receiver: Codable, Sendable {
-        var key: String
-        var name: String
+    package struct Receiver: Codable, Sendable {
+        package var key: String
+        package var name: String
+
+        package init(key: String, name: String) {
+            self.key = key
+            self.name = name
+        }
 
         private enum CodingKeys: String, CodingKey { case key, name }
     }
@@ -37,23 +42,41 @@ package struct RunRecord: Boxable, Codable, Sendable {
     /// The attempt that may record steps.
     package struct Claim: Codable, Sendable {
         /// Random for each execution, so that a repeated claim gets the same attempt.
-        var token: String
-        var host: String
-        var node: String
+        package var token: String
+        package var host: String
+        package var node: String
         /// The steps that it is executing.
-        var steps: [String] = []
+        package var steps: [String] = []
         /// The ordinals of the steps that it has begun: all below `begunBelow`, and `begun`.
         var begunBelow = 0
         var begun: [Int] = []
         /// Until then the attempt may begin steps without asking, so only its own node can give it up.
-        var leaseEnd: UInt64?
+        package var leaseEnd: UInt64?
         /// The version of its worker.
-        var code: WorkerVersion?
-        var at: UInt64?
+        package var code: WorkerVersion?
+        package var at: UInt64?
         /// Its node is stopping, so it does not count as a failure.
-        var isDraining: Bool?
+        package var isDraining: Bool?
         /// The node of the parent's attempt, if that has reserved this claim on another node.
-        var callerHost: String?
+        package var callerHost: String?
+
+        package init(
+            token: String, host: String, node: String, steps: [String] = [], begunBelow: Int = 0, begun: [Int] = [],
+            leaseEnd: UInt64? = nil, code: WorkerVersion? = nil, at: UInt64? = nil, isDraining: Bool? = nil,
+            callerHost: String? = nil
+        ) {
+            self.token = token
+            self.host = host
+            self.node = node
+            self.steps = steps
+            self.begunBelow = begunBelow
+            self.begun = begun
+            self.leaseEnd = leaseEnd
+            self.code = code
+            self.at = at
+            self.isDraining = isDraining
+            self.callerHost = callerHost
+        }
 
         private enum CodingKeys: String, CodingKey {
             case token, host, node, steps, begunBelow, begun, leaseEnd, code, at, callerHost
@@ -61,7 +84,7 @@ package struct RunRecord: Boxable, Codable, Sendable {
         }
 
         /// Returns false for an ordinal that was seen before.
-        mutating func admit(_ ordinal: Int) -> Bool {
+        package mutating func admit(_ ordinal: Int) -> Bool {
             guard ordinal >= self.begunBelow, !self.begun.contains(ordinal) else { return false }
             self.begun.append(ordinal)
             while let next = self.begun.firstIndex(of: self.begunBelow) {
@@ -79,29 +102,29 @@ package struct RunRecord: Boxable, Codable, Sendable {
     @Boxed package var parent: RunParent? = nil
     /// The path of the actor whose turn has started it, or has started the run that it continues or retries.
     package var actor: String?
-    var fingerprint: String
-    var digitsDigest: String?
+    package var fingerprint: String
+    package var digitsDigest: String?
     package var created: UInt64
-    var retention: UInt64
+    package var retention: UInt64
     @Boxed package var tags: RunTags? = nil
     @Boxed package var attachments: Attachments? = nil
     @Boxed package var keyMarker: KeyMarker? = nil
-    @Boxed var trace: RunTrace? = nil
+    @Boxed package var trace: RunTrace? = nil
     package var undo: UndoMode?
     package var isDetached: Bool?
     /// For this and `tokensPerDay`, see `RunRequest`.
     package var owner: String?
-    var tokensPerDay: Int?
+    package var tokensPerDay: Int?
 
     // MARK: Progress
 
     package var status = RunStatus.pending
-    var attempts = 0
-    var journal = SegmentedLog()
+    package var attempts = 0
+    package var journal = SegmentedLog()
     @Boxed package var open: OpenRun?
-    @Boxed var summary: RunSummary? = nil
+    @Boxed package var summary: RunSummary? = nil
     /// The latest progress of its function.
-    var reported: RawJSON?
+    package var reported: RawJSON?
     package var warnings: [RunWarning]?
     /// The files that it has begun with, once it has used them. The run is a holder in that snapshot's store.
     @Boxed package var workspace: Snapshot? = nil
@@ -109,10 +132,10 @@ package struct RunRecord: Boxable, Codable, Sendable {
     // MARK: The index
 
     /// The run's place in `RunIndex`, or in the slot index.
-    var order: String?
-    var slot: Int?
+    package var order: String?
+    package var slot: Int?
     /// When its status last changed. Nil for a run of the slot index.
-    var changed: UInt64?
+    package var changed: UInt64?
     /// Whether `RunIndex` lists it under its parent, and all of its children under it. A stored run may lack these lists.
     package var hasChildList: Bool?
 
@@ -121,9 +144,9 @@ package struct RunRecord: Boxable, Codable, Sendable {
     /// The version of the worker that has last recorded a step, or else of the contract that accepted the run.
     @Boxed package var code: WorkerVersion? = nil
     /// The version of the worker that recorded the copied steps, until the run records one of its own.
-    @Boxed var copiedCode: WorkerVersion? = nil
+    @Boxed package var copiedCode: WorkerVersion? = nil
     /// `code` is what its parent's worker serves.
-    var inheritsCode: Bool?
+    package var inheritsCode: Bool?
     /// The deployed version that it stays on.
     @Boxed package var release: ReleaseID? = nil
 
@@ -143,7 +166,60 @@ package struct RunRecord: Boxable, Codable, Sendable {
     @Boxed package var budget: Budget? = nil
     package var timeout: UInt64?
     /// How many signals of each name the run had neither received nor passed on when it ended.
-    var unreceived: [String: Int]?
+    package var unreceived: [String: Int]?
+
+    package init(
+        agent: String, session: String? = nil, parent: RunParent? = nil, actor: String? = nil, fingerprint: String,
+        digitsDigest: String? = nil, created: UInt64, retention: UInt64, tags: RunTags? = nil,
+        attachments: Attachments? = nil, keyMarker: KeyMarker? = nil, trace: RunTrace? = nil, undo: UndoMode? = nil,
+        isDetached: Bool? = nil, owner: String? = nil, tokensPerDay: Int? = nil, status: RunStatus = RunStatus.pending,
+        attempts: Int = 0, journal: SegmentedLog = SegmentedLog(), open: OpenRun? = nil, summary: RunSummary? = nil,
+        reported: RawJSON? = nil, warnings: [RunWarning]? = nil, workspace: Snapshot? = nil, order: String? = nil,
+        slot: Int? = nil, changed: UInt64? = nil, hasChildList: Bool? = nil, code: WorkerVersion? = nil,
+        copiedCode: WorkerVersion? = nil, inheritsCode: Bool? = nil, release: ReleaseID? = nil, history: Int? = nil,
+        isAside: Bool? = nil, joined: String? = nil, lineage: Lineage? = nil, budget: Budget? = nil,
+        timeout: UInt64? = nil, unreceived: [String: Int]? = nil
+    ) {
+        self.agent = agent
+        self.session = session
+        self.parent = parent
+        self.actor = actor
+        self.fingerprint = fingerprint
+        self.digitsDigest = digitsDigest
+        self.created = created
+        self.retention = retention
+        self.tags = tags
+        self.attachments = attachments
+        self.keyMarker = keyMarker
+        self.trace = trace
+        self.undo = undo
+        self.isDetached = isDetached
+        self.owner = owner
+        self.tokensPerDay = tokensPerDay
+        self.status = status
+        self.attempts = attempts
+        self.journal = journal
+        self.open = open
+        self.summary = summary
+        self.reported = reported
+        self.warnings = warnings
+        self.workspace = workspace
+        self.order = order
+        self.slot = slot
+        self.changed = changed
+        self.hasChildList = hasChildList
+        self.code = code
+        self.copiedCode = copiedCode
+        self.inheritsCode = inheritsCode
+        self.release = release
+        self.history = history
+        self.isAside = isAside
+        self.joined = joined
+        self.lineage = lineage
+        self.budget = budget
+        self.timeout = timeout
+        self.unreceived = unreceived
+    }
 
     private enum CodingKeys: String, CodingKey {
         case agent, session, parent, fingerprint, created, retention, status, attempts, journal, order, slot, trace
@@ -164,9 +240,9 @@ package struct RunRecord: Boxable, Codable, Sendable {
     package var writer: WorkerVersion? { self.copiedCode ?? self.code }
 
     /// The id of the child that a step of this run starts, unless the attempt chooses one in the run's partition.
-    func child(at step: String, of run: String) -> String { digest(run, String(self.created), step) }
+    package func child(at step: String, of run: String) -> String { digest(run, String(self.created), step) }
 
-    func isRepeated(by request: RunRequest) -> Bool {
+    package func isRepeated(by request: RunRequest) -> Bool {
         // The digits are compared only if both sides have their digest.
         let digits = Set([request.digitsDigest, self.digitsDigest].compactMap(\.self))
         let users = Set([request.tags?.user, self.tags?.user].compactMap(\.self))
@@ -177,7 +253,9 @@ package struct RunRecord: Boxable, Codable, Sendable {
 
 extension RunRecord {
     /// A batch and a flow's side branch have their agent's name, but not its limits. A trial has those of its draft.
-    var followsLimits: Bool { self.rows == nil && self.isDetached != true && !self.isTrial && self.undo != .only }
+    package var followsLimits: Bool {
+        self.rows == nil && self.isDetached != true && !self.isTrial && self.undo != .only
+    }
 
     package var isTrial: Bool { self.tags?.labels?[Trial.label] != nil }
 
@@ -186,4 +264,22 @@ extension RunRecord {
         self.tags?.labels?[Trial.label] == Trial.draft
             && (self.parent == nil || self.parent?.run == self.tags?.evaluation?.run)
     }
+}
+
+/// What a run stores instead of its caller's provider key: which node has the key, and under what name.
+package struct KeyMarker: Codable, Sendable {
+    package var node: String
+    package var token: String
+
+    package init(node: String, token: String) {
+        self.node = node
+        self.token = token
+    }
+
+    private enum CodingKeys: String, CodingKey { case node, token }
+}
+
+extension RunRecord {
+    /// For what is shown of this run. It also has the secrets of the run's deployed version.
+    package var redactor: Redactor { Secrets.redactor(of: self.release) }
 }

@@ -1,7 +1,7 @@
 package import MeshAPI
-internal import MeshCore
+package import MeshCore
 package import MeshRuns
-internal import MeshStore
+package import MeshStore
 package import MeshWorkers
 package import MeshWorkspaces
 
@@ -10,9 +10,14 @@ package struct RunRequest: Codable, Sendable {
     /// A double always keeps so many digits.
     private static let doubleDigits = 15
 
-    struct LargeInput: Codable, Sendable {
-        var blob: Blob
-        var fingerprint: String
+    package struct LargeInput: Codable, Sendable {
+        package var blob: Blob
+        package var fingerprint: String
+
+        package init(blob: Blob, fingerprint: String) {
+            self.blob = blob
+            self.fingerprint = fingerprint
+        }
 
         private enum CodingKeys: String, CodingKey { case blob, fingerprint }
     }
@@ -27,13 +32,13 @@ package struct RunRequest: Codable, Sendable {
     package var gates: [Gate] = []
     /// In milliseconds: the call's timeout, which includes time in queues, the agent's, and `RunStart.delay`.
     package var timeout: UInt64?
-    var ownTimeout: UInt64?
-    var delay: UInt64?
-    var retention: UInt64
+    package var ownTimeout: UInt64?
+    package var delay: UInt64?
+    package var retention: UInt64
     @Boxed package var parent: RunParent? = nil
     /// See `RunRecord`.
-    var actor: String?
-    @Boxed var callbacks: RunCallbacks? = nil
+    package var actor: String?
+    @Boxed package var callbacks: RunCallbacks? = nil
     @Boxed package var budget: Budget? = nil
     /// The `Caller.id` that started the run or its root, and that caller's budget at the time.
     package var owner: String?
@@ -41,37 +46,37 @@ package struct RunRequest: Codable, Sendable {
     /// Ids of the nodes to notify of changes.
     package var watchers: [String] = []
     /// In place of `input` and `variables`.
-    @Boxed var large: LargeInput? = nil
+    @Boxed package var large: LargeInput? = nil
     /// The caller's W3C trace context.
-    var traceparent: String?
-    var webhooks: [RunWebhook]?
-    @Boxed var keyMarker: KeyMarker? = nil
+    package var traceparent: String?
+    package var webhooks: [RunWebhook]?
+    @Boxed package var keyMarker: KeyMarker? = nil
     /// The first attempt, if the sender has a place for it.
-    @Boxed var claim: RunRecord.Claim? = nil
+    @Boxed package var claim: RunRecord.Claim? = nil
     /// When the run was created, if that attempt begins before the run actor has answered.
-    var created: UInt64?
+    package var created: UInt64?
     /// Another run has started it without becoming its parent.
-    var isDetached: Bool?
+    package var isDetached: Bool?
     @Boxed package var attachments: Attachments? = nil
     /// The sender computes the fingerprint, so that the run actor need not parse the input.
     package var inputDigest: String?
     /// A digest of the numbers that the fingerprint may have rounded. Nil if there are none.
-    private(set) var digitsDigest: String?
+    package private(set) var digitsDigest: String?
     @Boxed package var tags: RunTags? = nil
     /// The version of the contract that has accepted the input.
     @Boxed package var code: WorkerVersion? = nil
     package var waitsForVersion: Bool?
     /// See `RunRecord`.
-    var inheritsCode: Bool?
+    package var inheritsCode: Bool?
     /// The parent's `hasChildList`. Only a node of 0.7.0 reads it, until that node has learned the mesh's version.
-    var hasChildList: Bool?
+    package var hasChildList: Bool?
     @Boxed package var lineage: Lineage? = nil
     package var undo: UndoMode?
     @Boxed package var fork: RunFork? = nil
     /// The usage of the runs that it continues: for their parent, and against their budget.
-    @Boxed var usage: Usage? = nil
+    @Boxed package var usage: Usage? = nil
     @Boxed package var spent: Usage? = nil
-    var begun: StepCount?
+    package var begun: StepCount?
     /// The files of the parent that it shares them with, or those that the run which it retries has begun with.
     @Boxed package var workspace: Snapshot? = nil
 
@@ -97,10 +102,10 @@ package struct RunRequest: Codable, Sendable {
         self.digitsDigest = numbers.isEmpty ? nil : String(digest(numbers.joined(separator: " ")).prefix(16))
     }
 
-    var needsWorker: Bool { self.definition.kind == StoredAgent.functionKind }
+    package var needsWorker: Bool { self.definition.kind == StoredAgent.functionKind }
 
     /// Equal for a request that repeats this one.
-    var fingerprint: String {
+    package var fingerprint: String {
         self.inputDigest ?? self.large?.fingerprint
             ?? Self.fingerprint(self.session, self.input.value, self.variables?.value ?? [:])
     }
@@ -125,32 +130,45 @@ package struct RunRequest: Codable, Sendable {
 /// A `GateActor`, and how many runs it admits at once.
 package struct Gate: Codable, Hashable, Sendable {
     package var path: String
-    var capacity: Int
+    package var capacity: Int
     /// The run keeps its place in this limit however long it waits.
-    var isKept: Bool?
+    package var isKept: Bool?
     /// The run fails instead of waiting for this session.
-    var rejects: Bool?
+    package var rejects: Bool?
     /// The run that holds this session may take this run's message.
-    var steers: Bool?
+    package var steers: Bool?
     /// What a limit counts separately. The path gets a segment for the run's value when the run enters.
-    var key: ConcurrencyKey?
+    package var key: ConcurrencyKey?
     /// The run leaves such a gate when it begins.
-    var rate: RunRate?
+    package var rate: RunRate?
+
+    package init(
+        path: String, capacity: Int, isKept: Bool? = nil, rejects: Bool? = nil, steers: Bool? = nil,
+        key: ConcurrencyKey? = nil, rate: RunRate? = nil
+    ) {
+        self.path = path
+        self.capacity = capacity
+        self.isKept = isKept
+        self.rejects = rejects
+        self.steers = steers
+        self.key = key
+        self.rate = rate
+    }
 
     private enum CodingKeys: String, CodingKey { case path, capacity, isKept, rejects, steers, key, rate }
 
-    var actor: ActorPath? { try? ActorPath(self.path) }
+    package var actor: ActorPath? { try? ActorPath(self.path) }
     package var isSession: Bool { self.actor?.segments.dropFirst().first == SystemPath.session.rawValue[...] }
 
     /// What a run waits for here, in words.
-    var awaited: String {
+    package var awaited: String {
         if self.isSession { return "an earlier run of its session" }
         if let rate = self.rate { return "its turn at the rate of \(rate.rawValue)" }
         return "one of the \(self.capacity) slots of max_concurrency"
             + (self.key.map { " for its \($0.rawValue)" } ?? "")
     }
 
-    func keyed(tags: RunTags?, session: String?, owner: String?) -> Gate {
+    package func keyed(tags: RunTags?, session: String?, owner: String?) -> Gate {
         var gate = self
         if let key = self.key { gate.path += "/" + key.segment(tags: tags, session: session, owner: owner) }
         return gate
@@ -173,11 +191,11 @@ package struct RunParent: Codable, Hashable, Sendable {
     package var isTimed: Bool?
     package var sharesWorkspace: Bool?
     /// The ancestors whose budgets limit steps or descendants.
-    var counters: [String]?
+    package var counters: [String]?
     /// The starts of the ids of the ancestors above `run`.
     var above: [String]?
     /// The parent undoes its children, so all runs of the call are undone together.
-    var undoesChildren: Bool?
+    package var undoesChildren: Bool?
 
     package init(run: String, agent: String, step: String, depth: Int, gates: [String], budgets: [String]? = nil) {
         self.run = run
@@ -193,12 +211,22 @@ package struct RunParent: Codable, Hashable, Sendable {
         case undoesChildren
     }
 
-    static func mark(ofAncestor run: String) -> String { String(run.prefix(12)) }
+    package static func mark(ofAncestor run: String) -> String { String(run.prefix(12)) }
 
     /// Takes over what a child must know of the runs above it, from its parent's `parent` and budget.
     package mutating func descend(from parent: RunParent?, budget: Budget?) {
         let counters = (parent?.counters ?? []) + (budget?.counts == true ? [self.run] : [])
         self.counters = counters.isEmpty ? nil : counters
         self.above = parent.map { ($0.above ?? []) + [Self.mark(ofAncestor: $0.run)] }
+    }
+}
+
+extension Gate {
+    /// Equal for equal limits, and nil for none.
+    package static func signature(of gates: [Gate]) -> String? {
+        let parts = gates.filter { !$0.isSession }.map {
+            $0.rate?.rawValue ?? "\($0.capacity) \($0.key?.rawValue ?? "")\($0.isKept == true ? "!" : "")"
+        }
+        return parts.isEmpty ? nil : parts.joined(separator: ",")
     }
 }

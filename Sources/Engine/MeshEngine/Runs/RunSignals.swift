@@ -1,23 +1,21 @@
-internal import Logging
-public import MeshAPI
-internal import MeshCore
-internal import MeshRuns
-internal import MeshStore
+package import MeshAPI
+package import MeshCore
+package import MeshRuns
 
 /// A message to a run. A stored format, like `JournalEntry`.
 package struct RunSignal: Codable, Sendable {
-    static let bytesMax = 64 << 10
+    package static let bytesMax = 64 << 10
 
-    var name: String
-    var input: RawJSON
+    package var name: String
+    package var input: RawJSON
     /// Only if it was given back: the position in the journal at which the run first received it.
-    var position: Int?
+    package var position: Int?
 
     package init(name: String, input: RawJSON) { (self.name, self.input) = (name, input) }
 
     private enum CodingKeys: String, CodingKey { case name, input, position }
 
-    static func check(name: String) throws(MeshError) {
+    package static func check(name: String) throws(MeshError) {
         guard name.isSignalName else {
             throw MeshError(
                 .invalidArgument, "'\(name.prefix(64))' is not a valid name for a signal",
@@ -28,28 +26,28 @@ package struct RunSignal: Codable, Sendable {
 
 /// The signals that a run has not received yet. They are stored beside its record.
 package struct SignalQueue: Codable, Sendable {
-    static let key = "signals"
-    static let countMax = 1_000
-    static let bytesMax = 512 << 10
+    package static let key = "signals"
+    package static let countMax = 1_000
+    package static let bytesMax = 512 << 10
 
-    var waiting: [RunSignal] = []
+    package var waiting: [RunSignal] = []
     /// The latest signals, each as a digest of the idempotency key, a space, and a digest of the signal.
-    var tokens: [String] = []
+    package var tokens: [String] = []
     /// The positions of the latest signals that were received again, by the digest of the step that has them now.
-    var positions: [String: Int]?
+    package var positions: [String: Int]?
 
     package init(waiting: [RunSignal] = []) { self.waiting = waiting }
 
     private enum CodingKeys: String, CodingKey { case waiting, tokens, positions }
 
     /// Restores the order of arrival. A signal without a position goes first.
-    mutating func insert(_ signal: RunSignal, from key: String) {
+    package mutating func insert(_ signal: RunSignal, from key: String) {
         var signal = signal
         signal.position = self.positions?.removeValue(forKey: digest(key)) ?? signal.position
         self.waiting.insert(signal, at: self.waiting.prefix { ($0.position ?? .max) < (signal.position ?? 0) }.count)
     }
 
-    mutating func take(at index: Int, for key: String) -> RunSignal {
+    package mutating func take(at index: Int, for key: String) -> RunSignal {
         let signal = self.waiting.remove(at: index)
         guard let position = signal.position else { return signal }
         var known = self.positions ?? [:]
@@ -61,151 +59,10 @@ package struct SignalQueue: Codable, Sendable {
     }
 }
 
-enum SignalReceipt: Codable, Sendable {
+package enum SignalReceipt: Codable, Sendable {
     case stored
     case moved(to: String)
     case ended(RunStatus)
     case full
     case noRun
-}
-
-extension RunMachine {
-    private static let unreceivedNamesMax = 4
-
-    private var signals: SignalQueue { (try? self.turn.load(SignalQueue.key)) ?? SignalQueue() }
-
-    private mutating func save(_ queue: SignalQueue) {
-        self.turn.store(queue, as: SignalQueue.key)
-        self.record.open?.unreceived =
-            queue.waiting.isEmpty ? nil : Array(Set(queue.waiting.map(\.name)).sorted().prefix(Self.unreceivedNamesMax))
-    }
-
-    mutating func putBack(_ signal: RunSignal, of key: String) {
-        var queue = self.signals
-        guard case let token = digest(self.turn.runID, key).prefix(16) + " returned",
-            !queue.tokens.contains(String(token))
-        else { return }
-        queue.insert(signal, from: key)
-        queue.tokens = (queue.tokens + [String(token)]).suffix(SignalQueue.countMax)
-        self.save(queue)
-        self.append(.ended(StepEnd(key: key, error: .canceled, at: self.turn.now)))
-        self.deliverSignals()
-    }
-
-    mutating func receive(_ signal: RunSignal, token: String) throws(MeshError) {
-        var queue = self.signals
-        if let known = queue.tokens.first(where: { $0.hasPrefix(token.prefix { $0 != " " }) }) {
-            guard known == token else {
-                throw MeshError(
-                    .conflict, "this idempotency key belongs to a signal with another input",
-                    hint: "use a new key for a new signal")
-            }
-            return self.turn.reply(SignalReceipt.stored)
-        }
-        if let successor = self.record.lineage?.successor { return self.turn.reply(SignalReceipt.moved(to: successor)) }
-        guard let open = self.record.open, open.ending == nil else {
-            let status = (self.record.open?.stop ?? self.record.open?.undoing)?.status ?? self.record.status
-            return self.turn.reply(SignalReceipt.ended(status))
-        }
-        queue.waiting.append(signal)
-        // A signal that the run waits for always fits, or others could block it for ever.
-        guard
-            open.waits.receivers.contains(where: { self.matches(signal, $0) })
-                || queue.waiting.count <= SignalQueue.countMax
-                    && queue.waiting.reduce(0, { $0 + $1.name.utf8.count + $1.input.bytes.count })
-                        <= SignalQueue.bytesMax
-        else { return self.turn.reply(SignalReceipt.full) }
-        queue.tokens = (queue.tokens + [token]).suffix(SignalQueue.countMax)
-        self.save(queue)
-        self.deliverSignals()
-        self.turn.reply(SignalReceipt.stored)
-    }
-
-    mutating func addReceiver(_ key: String, of name: String, timeout: UInt64?) {
-        self.record.open?.waits.receivers.append(RunRecord.Receiver(key: key, name: name))
-        guard let timeout else { return }
-        let error = AgentError(
-            .signalTimeout, "the signal \(name) did not come within \(Duration.milliseconds(timeout))")
-        self.turn.setTimer(
-            Self.timer(ofSleep: key), after: timeout, RunActor.Command.waitEnded(StepEnd(key: key, error: error)))
-    }
-
-    /// In a retry, a name may contain the id of this run or of an earlier one, which a copied step has given to the sender.
-    private func matches(_ signal: RunSignal, _ receiver: RunRecord.Receiver) -> Bool {
-        guard let earlier = self.record.lineage?.earlier else { return signal.name == receiver.name }
-        func own(_ name: String) -> String { earlier.reduce(name) { $0.replacing(run: $1, with: self.turn.runID) } }
-        return own(signal.name) == own(receiver.name)
-    }
-
-    mutating func deliverSignals() {
-        var queue = self.signals
-        for receiver in self.record.open?.waits.receivers ?? [] {
-            guard let index = queue.waiting.firstIndex(where: { self.matches($0, receiver) }) else { continue }
-            let signal = queue.take(at: index, for: receiver.key)
-            self.save(queue)
-            self.turn.cancelTimer(Self.timer(ofSleep: receiver.key))
-            self.endWait(StepEnd(key: receiver.key, result: signal.input))
-        }
-    }
-
-    /// When the run ends without a successor. The senders were told that their signals are stored.
-    mutating func noteUnreceivedSignals() {
-        let counts = Dictionary(self.signals.waiting.map { ($0.name, 1) }, uniquingKeysWith: +)
-        guard !counts.isEmpty else { return }
-        self.record.unreceived = counts
-    }
-
-    /// The entry of a message to the run's successor.
-    mutating func takeSignals() -> [[UInt8]] {
-        guard let bytes = self.turn.state[SignalQueue.key] else { return [] }
-        self.turn.state[SignalQueue.key] = nil
-        self.record.unreceived = nil
-        return [bytes]
-    }
-
-    /// They go before those that the run has.
-    mutating func adoptSignals(_ bytes: [UInt8]?) {
-        guard var queue = bytes.flatMap({ try? JSON.decode(SignalQueue.self, from: $0) }) else { return }
-        let own = self.signals
-        // The positions are those of another journal.
-        queue.waiting = queue.waiting.map { RunSignal(name: $0.name, input: $0.input) }
-        queue.positions = nil
-        queue.waiting += own.waiting
-        queue.tokens += own.tokens
-        self.save(queue)
-    }
-}
-
-extension AgentService {
-    /// Returns once the signal is durable, with the id of the run that has it: this one, or its successor.
-    public func signal(_ id: String, name: String, input: JSONValue, idempotencyKey: String? = nil) async throws
-        -> String
-    {
-        try self.caller.checkMayChange()
-        try RunSignal.check(name: name)
-        let signal = RunSignal(name: name, input: RawJSON(input))
-        guard input.depth <= AgentLimits.valueDepthMax, signal.input.bytes.count <= RunSignal.bytesMax else {
-            throw MeshError(
-                .tooLarge, "a signal has at most \(RunSignal.bytesMax >> 10) KiB",
-                hint: "store the value as an artifact, and send its key")
-        }
-        guard try await self.record(of: id) != nil else { throw MeshError.noRun(id) }
-        let token = "\(digest(name, idempotencyKey ?? randomID()).prefix(16)) \(digest(input.canonical).prefix(8))"
-        var target = id
-        for _ in 0..<Lineage.hopsMax {
-            let command = RunActor.Command.signal(signal, token: token)
-            switch try await self.actors.call(SystemPath.run(target), command, as: SignalReceipt.self).answer {
-            case .stored: return target
-            case .moved: target = try await self.latest(of: target)
-            case .noRun: throw MeshError.noRun(target)
-            case .ended(let status):
-                throw MeshError(.conflict, "run \(target) has ended (\(status.rawValue)), and takes no signal")
-            case .full:
-                throw MeshError(
-                    .overloaded, "run \(target) has as many waiting signals as it can hold (1,000, or 512 KiB)",
-                    hint: "send it again when the run has received some", retryAfter: .seconds(5))
-            }
-        }
-        throw Lineage.tooFast(id)
-    }
 }

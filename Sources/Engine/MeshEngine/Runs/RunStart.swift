@@ -1,4 +1,3 @@
-internal import Logging
 public import MeshAPI
 public import MeshRuns
 
@@ -38,8 +37,8 @@ public struct RunStart: Sendable {
     public var providerKey: ProviderKey?
     public var budget: Budget?
     /// See `RunRecord.actor`.
-    @Boxed var actor: String? = nil
-    @Boxed var callbacks: RunCallbacks? = nil
+    @Boxed package var actor: String? = nil
+    @Boxed package var callbacks: RunCallbacks? = nil
     /// See `RunTags.payer`.
     package var payer: Payer?
     /// See `RunTags.starter`.

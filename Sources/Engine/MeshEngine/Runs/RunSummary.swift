@@ -1,23 +1,23 @@
-internal import MeshAPI
-internal import MeshRuns
+package import MeshAPI
+package import MeshRuns
 internal import MeshStore
 
 /// What a run's record says of its journal, so that a list or a page need not read all of that.
 ///
 /// A stored format, like `JournalEntry`. A stored run may have none, and is then read from its journal.
-struct RunSummary: Codable, Sendable {
-    struct End: Codable, Sendable {
+package struct RunSummary: Codable, Sendable {
+    package struct End: Codable, Sendable {
         var usage: Usage?
         var isUnpriced: Bool?
         /// Its `Preview`.
-        var output: JSONValue?
-        var error: AgentError?
+        package var output: JSONValue?
+        package var error: AgentError?
 
         private enum CodingKeys: String, CodingKey { case usage, isUnpriced, output, error }
     }
 
     /// From this entry on, the run's attempts were on this node.
-    struct Move: Codable, Sendable {
+    package struct Move: Codable, Sendable {
         var index: Int
         var node: String
 
@@ -27,26 +27,42 @@ struct RunSummary: Codable, Sendable {
     private static let movesMax = 32
 
     /// The size of the run's entries with their blobs, and of its input's files.
-    var bytes = 0
+    package var bytes = 0
     /// The number of the latest attempt that readers see.
     var attempt: Int?
-    var children: ChildCounts?
+    package var children: ChildCounts?
     /// The usage of the runs that it continues.
-    @Boxed var earlierUsage: Usage? = nil
+    @Boxed package var earlierUsage: Usage? = nil
     /// What the run and its descendants have begun, if its budget limits that.
-    var begun: StepCount?
+    package var begun: StepCount?
     /// A first attempt that directly follows the input is not among them.
     var moves: [Move]?
     /// A part of the journal is not enough to show its steps: they have guardrails or network writes, or have moved too often.
     var needsWholeJournal: Bool?
-    var hasFindings: Bool?
-    @Boxed var end: End? = nil
+    package var hasFindings: Bool?
+    @Boxed package var end: End? = nil
+
+    package init(
+        bytes: Int = 0, attempt: Int? = nil, children: ChildCounts? = nil, earlierUsage: Usage? = nil,
+        begun: StepCount? = nil, moves: [Move]? = nil, needsWholeJournal: Bool? = nil, hasFindings: Bool? = nil,
+        end: End? = nil
+    ) {
+        self.bytes = bytes
+        self.attempt = attempt
+        self.children = children
+        self.earlierUsage = earlierUsage
+        self.begun = begun
+        self.moves = moves
+        self.needsWholeJournal = needsWholeJournal
+        self.hasFindings = hasFindings
+        self.end = end
+    }
 
     private enum CodingKeys: String, CodingKey {
         case bytes, attempt, children, earlierUsage, begun, moves, needsWholeJournal, hasFindings, end
     }
 
-    mutating func note(_ entry: JournalEntry, at index: Int, bytes: Int) {
+    package mutating func note(_ entry: JournalEntry, at index: Int, bytes: Int) {
         self.bytes += bytes + (entry.blob?.size ?? 0)
         switch entry {
         case .attempt(let attempt):
@@ -72,7 +88,7 @@ struct RunSummary: Codable, Sendable {
     }
 
     /// The step of a child has ended. One that has no run, since it was refused, has not been counted yet.
-    mutating func countChild(endingWith error: AgentError?, hasRun: Bool) {
+    package mutating func countChild(endingWith error: AgentError?, hasRun: Bool) {
         self.children = self.children ?? ChildCounts()
         if !hasRun { self.children?.countStart() }
         self.children?.countEnd(with: error)
@@ -82,7 +98,7 @@ struct RunSummary: Codable, Sendable {
     func usage(of costs: OpenRun.Costs) -> Usage { self.earlierUsage.map(costs.usage.subtracting) ?? costs.usage }
 
     /// - Parameter end: with its output, unless that is a blob.
-    mutating func close(with end: RunEnd, costs: OpenRun.Costs) {
+    package mutating func close(with end: RunEnd, costs: OpenRun.Costs) {
         let usage = self.usage(of: costs)
         let output = end.output.flatMap { $0.bytes == RawJSON.null.bytes ? nil : $0.value }
         self.end = End(

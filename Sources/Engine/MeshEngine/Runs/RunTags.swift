@@ -1,6 +1,4 @@
-internal import MeshAPI
 package import MeshCore
-internal import MeshRuns
 
 /// What a caller says about a run besides its input. Children inherit it. A stored format, like `JournalEntry`.
 package struct RunTags: Codable, Equatable, Sendable {
@@ -9,10 +7,10 @@ package struct RunTags: Codable, Equatable, Sendable {
     private static let priorities = -1_000...1_000
 
     package var labels: [String: String]?
-    var priority: Int?
+    package var priority: Int?
     package var user: String?
     /// `Caller.userTokensPerDay` when the run started.
-    var userTokensPerDay: Int?
+    package var userTokensPerDay: Int?
     /// Who pays beside the owner: the caller that has applied the run's schedule, or has retried another's run.
     package var payer: Payer?
     /// The id of the first payer, once a retry has replaced it.
@@ -22,7 +20,7 @@ package struct RunTags: Codable, Equatable, Sendable {
     /// The namespace whose callers may see the run: its caller's, or else its agent's.
     package var namespace: String?
     /// The namespace that limits what the run calls. Nil if neither its caller nor its code is a team's.
-    var reach: String?
+    package var reach: String?
     package var evaluation: Evaluation?
     /// Its model calls do not wait for their provider.
     package var failsFast: Bool?
@@ -31,13 +29,39 @@ package struct RunTags: Codable, Equatable, Sendable {
     /// Its own agent's guardrails remove text from its answer. Children do not inherit this.
     package var isGuarded: Bool?
     /// The agents of such runs above it.
-    var guardedBy: [String]?
+    package var guardedBy: [String]?
     /// Nil unless a browser's token has started the run, or has started or answered one above it.
-    var uninvited: UninvitedNames?
+    package var uninvited: UninvitedNames?
     /// The sessions of the runs above it.
     package var callers: [SessionTrace]?
     /// `RunStart.base`. Children do not inherit this.
     package var base: String?
+
+    package init(
+        labels: [String: String]? = nil, priority: Int? = nil, user: String? = nil, userTokensPerDay: Int? = nil,
+        payer: Payer? = nil, firstPayer: String? = nil, starter: String? = nil, namespace: String? = nil,
+        reach: String? = nil, evaluation: Evaluation? = nil, failsFast: Bool? = nil, isSuspect: Bool? = nil,
+        isGuarded: Bool? = nil, guardedBy: [String]? = nil, uninvited: UninvitedNames? = nil,
+        callers: [SessionTrace]? = nil, base: String? = nil
+    ) {
+        self.labels = labels
+        self.priority = priority
+        self.user = user
+        self.userTokensPerDay = userTokensPerDay
+        self.payer = payer
+        self.firstPayer = firstPayer
+        self.starter = starter
+        self.namespace = namespace
+        self.reach = reach
+        self.evaluation = evaluation
+        self.failsFast = failsFast
+        self.isSuspect = isSuspect
+        self.isGuarded = isGuarded
+        self.guardedBy = guardedBy
+        self.uninvited = uninvited
+        self.callers = callers
+        self.base = base
+    }
 
     private enum CodingKeys: String, CodingKey {
         case labels, priority, user, userTokensPerDay, payer, firstPayer, namespace, reach, evaluation, failsFast,
@@ -89,15 +113,7 @@ package struct RunTags: Codable, Equatable, Sendable {
 }
 
 extension RunRequest {
-    package mutating func suspectRequests(of earlier: RunHistory) {
-        let wasBlamed = earlier.steps.values.contains {
-            $0.start.kind != .agent && $0.end?.error?.details == PacedCall.blame
-        }
-        if wasBlamed { self.tags = self.tags ?? RunTags() }
-        self.tags?.isSuspect = wasBlamed ? true : nil
-    }
-
-    mutating func failFast() {
+    package mutating func failFast() {
         self.tags = self.tags ?? RunTags()
         self.tags?.failsFast = true
     }

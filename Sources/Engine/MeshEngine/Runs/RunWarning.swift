@@ -3,7 +3,7 @@ public import MeshRuns
 /// Something that may have gone wrong in a run, and has not stopped it. A stored format, like `JournalEntry`.
 public struct RunWarning: Codable, Sendable {
     /// They are part of the record, which every turn decodes.
-    static let countMax = 16
+    package static let countMax = 16
     private static let overflow = RunWarning(at: nil, "there are further warnings, which are not kept")
 
     /// The key of the step that it is about.
@@ -24,7 +24,7 @@ public struct RunWarning: Codable, Sendable {
 
     /// Returns false if the list stays as it is, because it has this warning or is full.
     @discardableResult
-    func add(to list: inout [RunWarning]?) -> Bool {
+    package func add(to list: inout [RunWarning]?) -> Bool {
         let known = list ?? []
         guard known.count <= Self.countMax,
             !known.contains(where: { ($0.step, $0.message) == (self.step, self.message) })

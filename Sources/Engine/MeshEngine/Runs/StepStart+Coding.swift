@@ -7,12 +7,12 @@ extension StepStart {
     package var purpose: StepPurpose? { self.work?.purpose }
     package var of: String? { self.work?.firstTry }
     package var turn: Int? { self.work?.turn }
-    var item: String? { self.work?.item }
-    var undo: Bool? { self.work?.hasUndo == true ? true : nil }
+    package var item: String? { self.work?.item }
+    package var undo: Bool? { self.work?.hasUndo == true ? true : nil }
     package var values: Bool? { self.work?.streamsValues == true ? true : nil }
     package var child: String? { self.childCall?.run }
     package var earlierChild: String? { self.childCall?.earlierRun }
-    var isHidden: Bool? { self.childCall?.isHidden == true ? true : nil }
+    package var isHidden: Bool? { self.childCall?.isHidden == true ? true : nil }
 
     package var once: Bool? {
         switch self.action {

@@ -68,16 +68,16 @@ package struct StepStart: Boxable, Sendable {
     /// The model's call that it serves.
     package var call: CallLink?
     /// Set by the run actor, in milliseconds since 1970.
-    var at: UInt64 = 0
+    package var at: UInt64 = 0
 
     // MARK: What a replay compares
 
     /// A digest of the step's input, to detect code that has diverged.
     package var digest: String?
     /// Not stored: its digest with the id of each earlier run in place of this run's.
-    var earlierDigests: [String] = []
+    package var earlierDigests: [String] = []
     /// Not stored: what the step is given, if the node knows it, for the report of a stall.
-    var input: JSONValue?
+    package var input: JSONValue?
 
     // MARK: Order
 
@@ -86,17 +86,17 @@ package struct StepStart: Boxable, Sendable {
     /// The function has seen the outcomes before it in the journal's order.
     package var isOrdered: Bool?
     /// The node has taken it on the way to answering a worker's frame, so the worker never asks for it.
-    var isInner: Bool?
+    package var isInner: Bool?
 
     // MARK: Retries
 
     package var copy: Copy?
     /// What stands for the first try's key in its idempotency key, usually its key in an earlier run.
-    var slot: String?
+    package var slot: String?
     /// The node that has executed the step, if a retry has copied it.
     package var ranOn: String?
     /// What a retry matches the step by. A stored step may have none.
-    @Boxed var facts: StepFacts? = nil
+    @Boxed package var facts: StepFacts? = nil
 
     // MARK: What readers see
 
@@ -143,7 +143,7 @@ package struct StepStart: Boxable, Sendable {
     /// No worker's function asks for it.
     var isNodes: Bool { self.isInner == true || self.kind.isBesideModel }
 
-    mutating func markOnce() {
+    package mutating func markOnce() {
         switch self.action {
         case .node: self.action = .node(once: true)
         case .worker: self.work?.isOnce = true
@@ -153,14 +153,14 @@ package struct StepStart: Boxable, Sendable {
     }
 
     /// The run actor has taken the step over.
-    mutating func markWait() {
+    package mutating func markWait() {
         if case .child = self.action { self.childCall?.isAwaited = true } else { self.action = .wait }
     }
 }
 
 extension StepKey {
     /// The key of a step that records a steering message is this and the id of the steering run.
-    static let steeringPrefix = "steer:"
+    package static let steeringPrefix = "steer:"
     /// The key of the step that merges a child's files is the key of the child's step and this.
-    static let mergeSuffix = "/merge"
+    package static let mergeSuffix = "/merge"
 }

@@ -27,11 +27,3 @@ struct AttemptActor: SharedHandler {
         return TurnAnswer([])
     }
 }
-
-extension RunMachine {
-    /// Dispatches a run whose request the attempt actor has answered, or whose request was given up.
-    mutating func attemptActorAnswered(dispatch: Int) {
-        guard let open = self.record.open, open.dispatch == dispatch, !open.isParked else { return }
-        if open.claim == nil { self.dispatch() } else { self.dispatchAgain() }
-    }
-}

@@ -1,4 +1,4 @@
-internal import MeshCore
+package import MeshCore
 internal import Synchronization
 
 /// The leases of the runs that this node leads, by its monotonic clock. No change of a wall clock shortens them.
@@ -11,9 +11,11 @@ package final class Leases: Sendable {
     }
 
     /// The longest lease that an attempt gets when commits are slow.
-    static let lengthMax = Duration.seconds(64)
+    package static let lengthMax = Duration.seconds(64)
 
     private let state = Mutex(State())
+
+    package init() {}
 
     func grant(to run: String, for length: Duration) {
         let end = ContinuousClock.now + length
@@ -21,7 +23,7 @@ package final class Leases: Sendable {
     }
 
     /// Notes new leaderships, and forgets the leases that have ended.
-    func follow(_ leaderships: [Partition: UInt64]) {
+    package func follow(_ leaderships: [Partition: UInt64]) {
         let now = ContinuousClock.now
         self.state.withLock { state in
             state.led = state.led.filter { leaderships[$0] == $1.term }

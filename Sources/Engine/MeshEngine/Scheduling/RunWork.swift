@@ -1,11 +1,11 @@
-internal import MeshWorkers
+package import MeshWorkers
 
 /// What the leader of a run's partition must do for the run. This is a stored format, like `JournalEntry`.
 ///
 /// It is derived from the record, and stored as a key of the partition. A finished run has none, and a parked one only
 /// if it has stalled.
 package struct RunWork: Codable, Equatable, Sendable {
-    enum Stage: Codable, Equatable, Sendable {
+    package enum Stage: Codable, Equatable, Sendable {
         /// It waits at a gate. The gate's path is given if the run's ancestors hold gates, so that it may be in a cycle.
         case gated(suspect: String?)
         /// It needs an attempt, from this time on.
@@ -20,17 +20,30 @@ package struct RunWork: Codable, Equatable, Sendable {
 
     /// What a run asks of its worker; see `Engine.route`.
     package struct Need: Codable, Hashable, Sendable {
-        var version: String?
+        package var version: String?
         /// Tells workers apart whose code has changed under one given version.
-        var source: String?
-        var hasBegun: Bool?
+        package var source: String?
+        package var hasBegun: Bool?
         /// No other version will do.
-        var waits: Bool?
-        var suspicion: Int?
+        package var waits: Bool?
+        package var suspicion: Int?
         /// Its parent's worker serves this version, so no other will do while it is attached.
-        var isInherited: Bool?
+        package var isInherited: Bool?
         /// Only this deployed worker will do.
-        var release: ReleaseID?
+        package var release: ReleaseID?
+
+        package init(
+            version: String? = nil, source: String? = nil, hasBegun: Bool? = nil, waits: Bool? = nil,
+            suspicion: Int? = nil, isInherited: Bool? = nil, release: ReleaseID? = nil
+        ) {
+            self.version = version
+            self.source = source
+            self.hasBegun = hasBegun
+            self.waits = waits
+            self.suspicion = suspicion
+            self.isInherited = isInherited
+            self.release = release
+        }
 
         private enum CodingKeys: String, CodingKey {
             case version, source, hasBegun, waits, suspicion, isInherited, release
@@ -44,34 +57,40 @@ package struct RunWork: Codable, Equatable, Sendable {
     }
 
     /// Runs that wait for the same thing.
-    struct Queue: Hashable, Sendable {
-        var agent: String
-        var needsWorker: Bool
-        var need: Need?
+    package struct Queue: Hashable, Sendable {
+        package var agent: String
+        package var needsWorker: Bool
+        package var need: Need?
+
+        package init(agent: String, needsWorker: Bool, need: Need? = nil) {
+            self.agent = agent
+            self.needsWorker = needsWorker
+            self.need = need
+        }
     }
 
-    static let prefix = "w/"
+    package static let prefix = "w/"
     /// Stands for the agent of a run that is closing. No agent has this name, so any node qualifies.
-    static let closing = "~closing"
-    static let ownLimits = "own"
+    package static let closing = "~closing"
+    package static let ownLimits = "own"
     /// A stalled run tries no more kinds of code than this, until a new worker attaches.
-    static let triesMax = 16
+    package static let triesMax = 16
 
-    var agent: String
-    var owner: String?
+    package var agent: String
+    package var owner: String?
     /// When the run was created or, if it was delayed, when it became due.
-    var created: UInt64
-    var dispatch: Int
-    var needsWorker: Bool
-    var hasBegun: Bool
-    var stage: Stage
+    package var created: UInt64
+    package var dispatch: Int
+    package var needsWorker: Bool
+    package var hasBegun: Bool
+    package var stage: Stage
     package var need: Need?
-    var priority: Int?
+    package var priority: Int?
     /// The `Gate.signature` of a run that has a `RunSummary`, or `ownLimits`.
-    var limits: String?
+    package var limits: String?
 
-    var queue: Queue { Queue(agent: self.agent, needsWorker: self.needsWorker, need: self.need) }
-    var suspectGate: String? { if case .gated(let path) = self.stage { path } else { nil } }
+    package var queue: Queue { Queue(agent: self.agent, needsWorker: self.needsWorker, need: self.need) }
+    package var suspectGate: String? { if case .gated(let path) = self.stage { path } else { nil } }
 
     private enum CodingKeys: String, CodingKey {
         case agent, owner, created, dispatch, needsWorker, hasBegun, stage, need, priority, limits
@@ -118,7 +137,7 @@ extension RunRecord {
 
 extension RunRequest {
     /// That of its first attempt.
-    var need: RunWork.Need? {
+    package var need: RunWork.Need? {
         RunWork.Need.first(self.code, isInherited: self.inheritsCode, release: self.definition.release)
     }
 }

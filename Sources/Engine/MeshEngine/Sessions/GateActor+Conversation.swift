@@ -1,28 +1,12 @@
-internal import MeshAPI
 package import MeshCore
-package import MeshStore
-
-/// What a session needs to know about an entry that it gets. It waits in mailboxes, so it is a stored format.
-package struct EntryChange: Codable, Sendable {
-    /// The blob with the entry's messages, which the session claims.
-    package var body: Blob?
-    /// The position of the entry that gives way to it, and the ids of the blobs that go with that.
-    var replaces: Int?
-    package var releases: [String]?
-    /// The start of its first question.
-    package var opening: String?
-
-    package init(body: Blob?) { self.body = body }
-
-    private enum CodingKeys: String, CodingKey { case body, replaces, releases, opening }
-}
+internal import MeshStore
 
 // A session's entries keep their positions, since runs refer to them. What is removed leaves a gap.
 extension GateActor.Record {
     /// Positions whose entries were emptied. A stored format, like `JournalEntry`.
     package struct Gap: Codable, Sendable {
-        var from: Int
-        var to: Int
+        package var from: Int
+        package var to: Int
         /// When it was rewound. Nil if a retry has replaced the entry.
         var rewound: UInt64?
 

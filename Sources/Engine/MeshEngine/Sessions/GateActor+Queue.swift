@@ -1,5 +1,5 @@
 internal import MeshAPI
-internal import MeshCore
+package import MeshCore
 internal import MeshRuns
 internal import MeshStore
 
@@ -144,5 +144,13 @@ extension GateActor.Record {
         self.running.removeAll { $0 == run }
         if self.waiting.prefix(self.returning ?? 0).contains(run) { self.returning? -= 1 }
         self.waiting.removeAll { $0 == run }
+    }
+}
+
+extension MeshError {
+    package static func sessionIsBusy(with run: String) -> MeshError {
+        MeshError(
+            .conflict, "the session is busy with run \(run)",
+            hint: "send the message again when that run has ended, or with on_busy 'queue', 'steer' or 'interrupt'")
     }
 }

@@ -64,7 +64,7 @@ package struct GateActor: CommandActor {
 
     /// A stored format, like `JournalEntry`.
     package struct Record: Codable, Sendable {
-        var capacity = 1
+        package var capacity = 1
         package var running: [String] = []
         /// The front of the queue. The rest is in `pages`.
         package var waiting: [String] = []
@@ -73,17 +73,17 @@ package struct GateActor: CommandActor {
         package var pages: QueuePages?
         var lanes: GateLanes?
         var window: RateWindow?
-        var timeToLive: UInt64?
+        package var timeToLive: UInt64?
         package var hasEpisodes: Bool?
         /// One `Exchange` for each run that has added to it.
         package var conversation = SegmentedLog()
         /// In ascending order.
-        var gaps: [Gap]?
+        package var gaps: [Gap]?
         /// The title that was given to it, and the start of its first message.
         package var title: String?
         package var opening: String?
         /// The usage of the runs that have left.
-        var usage: Usage?
+        package var usage: Usage?
         package var user: EndUser?
         /// Since when it has episodes that expire with it. Nil if they outlast it in the agent's log.
         var episodesSince: UInt64?
@@ -97,7 +97,7 @@ package struct GateActor: CommandActor {
         package var owner: String? { self.mark?.owner }
         package var isListed: Bool { self.mark != nil }
 
-        var waitingCount: Int { self.waiting.count + (self.pages?.count ?? 0) + (self.lanes?.count ?? 0) }
+        package var waitingCount: Int { self.waiting.count + (self.pages?.count ?? 0) + (self.lanes?.count ?? 0) }
 
         private enum CodingKeys: String, CodingKey {
             case capacity, running, waiting, returning, pages, lanes, timeToLive, hasEpisodes, conversation, usage, user
@@ -105,12 +105,12 @@ package struct GateActor: CommandActor {
         }
     }
 
-    static let sessionWaitingMax = 4_096
+    package static let sessionWaitingMax = 4_096
     static let key = "gate"
 
-    static let session = GateActor(waitingMax: GateActor.sessionWaitingMax, pageSize: 640, keepsUse: true)
-    static let files = GateActor(waitingMax: GateActor.sessionWaitingMax, pageSize: 640, keepsUse: false)
-    static let limit = GateActor(waitingMax: 125_000, pageSize: 128, keepsUse: false)
+    package static let session = GateActor(waitingMax: GateActor.sessionWaitingMax, pageSize: 640, keepsUse: true)
+    package static let files = GateActor(waitingMax: GateActor.sessionWaitingMax, pageSize: 640, keepsUse: false)
+    package static let limit = GateActor(waitingMax: 125_000, pageSize: 128, keepsUse: false)
 
     /// The pages must fit into the keys that the actor has left: 8 in a session, and 1,000 in a limit.
     let waitingMax: Int

@@ -1,29 +1,8 @@
-/// At most `count` runs begin in any `period`. It is stored as its text, such as `100/m` or `5/10s`.
-package struct RunRate: RawRepresentable, Codable, Hashable, Sendable {
-    private static let units: [Character: UInt64] = ["s": 1_000, "m": 60_000, "h": 3_600_000, "d": 86_400_000]
-
-    package let rawValue: String
-    let count: Int
-    /// In milliseconds.
-    let period: UInt64
-
-    package init?(rawValue: String) {
-        let parts = rawValue.split(separator: "/", omittingEmptySubsequences: false)
-        guard parts.count == 2, let count = Int(parts[0]), let unit = parts[1].last.flatMap({ Self.units[$0] }),
-            let length = parts[1].count == 1 ? 1 : UInt32(parts[1].dropLast())
-        else { return nil }
-        self.rawValue = rawValue
-        self.count = count
-        self.period = UInt64(length) * unit
-        guard 1...1_000_000 ~= count, 1...RunStart.delayMax ~= self.period else { return nil }
-    }
-}
-
 /// The recent starts at the gate of a `rate`. A stored format, like `JournalEntry`.
 ///
 /// A run counts from its admission until one period after its first attempt began. So runs that had to wait for a
 /// worker cannot exceed the rate when it comes.
-struct RateWindow: Codable, Sendable {
+package struct RateWindow: Codable, Sendable {
     private struct Group: Codable, Sendable {
         var latest: UInt64
         var count: Int
@@ -32,7 +11,7 @@ struct RateWindow: Codable, Sendable {
     }
 
     /// The most admitted runs that have not begun. This and `groupsMax` keep the gate's record small at any rate.
-    static let admittedMax = 256
+    package static let admittedMax = 256
     private static let groupsMax: UInt64 = 64
 
     var rate: RunRate

@@ -1,7 +1,7 @@
 package import MeshAPI
 package import MeshCore
 internal import MeshRuns
-internal import MeshStore
+package import MeshStore
 internal import MeshSupport
 
 /// What the path of a session's actor says.

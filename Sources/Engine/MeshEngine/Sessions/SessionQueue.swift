@@ -102,14 +102,6 @@ package struct SessionQueue: CallerService {
     }
 }
 
-extension MeshError {
-    static func sessionIsBusy(with run: String) -> MeshError {
-        MeshError(
-            .conflict, "the session is busy with run \(run)",
-            hint: "send the message again when that run has ended, or with on_busy 'queue', 'steer' or 'interrupt'")
-    }
-}
-
 /// A session's run waits for an answer, so the session takes no new message.
 public struct InputRequired: Error {
     public var run: RunView

@@ -3,18 +3,18 @@ internal import MeshRuns
 /// A run's place in a trace. This is a stored format, like `JournalEntry`.
 ///
 /// Span ids are derived from the run and the step's key, so every attempt on every node uses the same ones.
-struct RunTrace: Codable, Hashable, Sendable {
-    var id: String
+package struct RunTrace: Codable, Hashable, Sendable {
+    package var id: String
     /// The span of the caller.
-    var parent: String?
+    package var parent: String?
     /// The run's own span. Nil if tracing is off, and the caller's context is only passed on.
-    var span: String?
-    var isSampled: Bool
+    package var span: String?
+    package var isSampled: Bool
 
     private enum CodingKeys: String, CodingKey { case id, parent, span, isSampled }
 
     /// Nil if tracing is off and the caller has no trace. A new trace has the id of its first run.
-    init?(run: String, created: UInt64, continuing traceparent: String?, sampler: TraceSampler?) {
+    package init?(run: String, created: UInt64, continuing traceparent: String?, sampler: TraceSampler?) {
         let fields = traceparent?.split(separator: "-").map(String.init) ?? []
         var isParentSampled: Bool?
         if fields.map(\.utf8.count) == [2, 32, 16, 2], let flags = UInt8(fields[3], radix: 16) {
@@ -31,13 +31,13 @@ struct RunTrace: Codable, Hashable, Sendable {
     }
 
     /// The id of a step's span, or of the run's own.
-    func span(of step: String?) -> String? {
+    package func span(of step: String?) -> String? {
         guard let span = self.span, let step else { return self.span }
         return String(digest(span, step).prefix(16))
     }
 
     /// The W3C context for the requests of a step, or for the run's children and its worker.
-    func traceparent(of step: String? = nil) -> String? {
+    package func traceparent(of step: String? = nil) -> String? {
         (self.span(of: step) ?? self.parent).map { "00-\(self.id)-\($0)-\(self.isSampled ? "01" : "00")" }
     }
 }

@@ -1,5 +1,5 @@
 package import MeshAPI
-internal import MeshRuns
+package import MeshRuns
 
 /// A span that has ended. Its names follow the OpenTelemetry conventions for generative AI.
 package struct Span: Codable, Sendable {
@@ -25,7 +25,7 @@ package struct Span: Codable, Sendable {
     package var failure: String?
 
     /// The span of a run, or of one of its steps. Nil if the run is not traced.
-    init?(run: String, _ record: RunRecord, step: String? = nil, name: String, start: UInt64, end: UInt64) {
+    package init?(run: String, _ record: RunRecord, step: String? = nil, name: String, start: UInt64, end: UInt64) {
         guard let trace = record.trace, trace.isSampled, let id = trace.span(of: step) else { return nil }
         self.trace = trace.id
         self.id = id
@@ -79,7 +79,9 @@ package struct Span: Codable, Sendable {
     }
 
     /// Makes this the span of a model call, a tool call or another step.
-    mutating func describeStep(_ start: StepStart, _ end: StepEnd, _ notes: StepActivity.Notes, withContent: Bool) {
+    package mutating func describeStep(
+        _ start: StepStart, _ end: StepEnd, _ notes: StepActivity.Notes, withContent: Bool
+    ) {
         self.set("meshnode.step.kind", start.kind.rawValue)
         self.set("meshnode.worker.node", start.node)
         self.set(ofStep: end.error, withContent: withContent)

@@ -1,6 +1,6 @@
 internal import MeshAPI
+internal import MeshCore
 internal import MeshRuns
-internal import MeshStore
 
 /// Undoes the children of a run, in turn with its own steps.
 ///
@@ -141,5 +141,19 @@ struct ChildUndo {
         let _: (RunActor.Admission, _) = try await actors.call(run: id, .start(request))
         let steps = history.orderedSteps.filter { $0.end != nil && $0.start.key != WorkerFrame.body }
         try await copy.write(steps, notes: history.notes, table: RetryPlan.rows(leftBy: history))
+    }
+}
+
+extension RunHistory {
+    /// Its input builds on runs whose undo has begun.
+    var hasUndoneEarlierRuns: Bool {
+        self.record.lineage?.undoable.flatMap { self.steps[ChildUndo.key(ofEarlierRun: $0)]?.start.child } != nil
+    }
+
+    func checkHasKeptEarlierRuns() throws(MeshError) {
+        guard self.hasUndoneEarlierRuns else { return }
+        throw MeshError(
+            .conflict, "run \(self.id) has undone the runs that it continues, so it cannot go on",
+            hint: "retry its parent, or fork the parent from the step of this child")
     }
 }

@@ -1,5 +1,4 @@
 internal import MeshAPI
-internal import MeshCore
 internal import MeshRuns
 
 /// What a child leaves behind. A stored format, like `JournalEntry`.
@@ -15,12 +14,12 @@ package enum ChildEffects: Codable, Equatable, Sendable {
 }
 
 /// The steps with an undo that may have taken effect without leaving a result to call it with.
-struct UnsettledSteps: Sendable {
+package struct UnsettledSteps: Sendable {
     private static let keysMax = 2 * AgentLimits.openStepsMax
 
-    var keys: [String] = []
+    package var keys: [String] = []
 
-    mutating func note(_ entry: JournalEntry) {
+    package mutating func note(_ entry: JournalEntry) {
         switch entry {
         case .began(let start) where start.undo == true:
             // A further try has the same idempotency key, so its result stands for all of them.
@@ -32,7 +31,7 @@ struct UnsettledSteps: Sendable {
         }
     }
 
-    var report: String? {
+    package var report: String? {
         self.keys.isEmpty ? nil : "interrupted, and may have taken effect: \(StepKey.list(self.keys))"
     }
 }
@@ -61,20 +60,8 @@ extension RunHistory {
             .sorted { ($0.end?.at ?? 0, $0.position ?? 0) > ($1.end?.at ?? 0, $1.position ?? 0) }
     }
 
-    /// Its input builds on runs whose undo has begun.
-    var hasUndoneEarlierRuns: Bool {
-        self.record.lineage?.undoable.flatMap { self.steps[ChildUndo.key(ofEarlierRun: $0)]?.start.child } != nil
-    }
-
-    func checkHasKeptEarlierRuns() throws(MeshError) {
-        guard self.hasUndoneEarlierRuns else { return }
-        throw MeshError(
-            .conflict, "run \(self.id) has undone the runs that it continues, so it cannot go on",
-            hint: "retry its parent, or fork the parent from the step of this child")
-    }
-
     /// The keys of the steps that the function must undo, newest first. Nil unless the run is undoing them.
-    var undoKeys: [String]? {
+    package var undoKeys: [String]? {
         self.record.open?.undoing.map { _ in self.undoable.filter { $0.end?.undo == true }.map(\.start.key) }
     }
 }
@@ -92,11 +79,11 @@ extension RunRecord {
     package var undoneRun: String? { self.undo == .only ? self.lineage?.forkedFrom : nil }
 
     /// The latest of the runs that it continues which its undo covers.
-    var earlierRunToUndo: String? {
+    package var earlierRunToUndo: String? {
         self.undo != nil && self.parent?.undoesChildren == true ? self.lineage?.undoable : nil
     }
 
-    func undoes(_ step: RunHistory.Step) -> Bool {
+    package func undoes(_ step: RunHistory.Step) -> Bool {
         step.end?.undo == true || self.undo != nil && step.end?.effects?.undoableRun != nil
     }
 }

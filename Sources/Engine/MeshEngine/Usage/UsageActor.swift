@@ -1,7 +1,7 @@
 internal import MeshAPI
-internal import MeshCore
+package import MeshCore
 internal import MeshRuns
-internal import MeshStore
+package import MeshStore
 
 /// A page of the usage ledger: the sums of one day by agent, model, key and hour.
 ///
@@ -10,6 +10,7 @@ internal import MeshStore
 ///
 /// A day begins with one page. A full page passes new groups on to up to 16 further pages, chosen by the group's digest.
 package struct UsageActor: CommandActor {
+    package init() {}
     package enum Command: Codable, Sendable {
         /// A run's message arrives once. A node may repeat its call, so it names the batch.
         case add([UsageRow], hour: Int, batch: Batch?)
@@ -19,8 +20,13 @@ package struct UsageActor: CommandActor {
     }
 
     package struct Batch: Codable, Hashable, Sendable {
-        var node: String
-        var id: String
+        package var node: String
+        package var id: String
+
+        package init(node: String, id: String) {
+            self.node = node
+            self.id = id
+        }
     }
 
     /// Asks for a row for each interval of a day.
@@ -39,8 +45,8 @@ package struct UsageActor: CommandActor {
     }
 
     /// A stored format, like `JournalEntry`.
-    struct Group: Codable {
-        var names: UsageRow
+    package struct Group: Codable {
+        package var names: UsageRow
         var hours: [Int: UsageRow] = [:]
 
         private enum CodingKeys: String, CodingKey { case names, hours }
@@ -55,7 +61,7 @@ package struct UsageActor: CommandActor {
         }
 
         /// The same, as one row for each interval in which something was used.
-        func sums(from: Int, to: Int, split: Split?) -> [UsageRow] {
+        package func sums(from: Int, to: Int, split: Split?) -> [UsageRow] {
             guard let split else { return self.sum(from: from, to: to).map { [$0] } ?? [] }
             let length = split.interval == .hour ? 1 : UsageHour.perDay
             return stride(from: 0, to: UsageHour.perDay, by: length).compactMap { start in
@@ -70,9 +76,9 @@ package struct UsageActor: CommandActor {
     static let groupsMax = 128
     package static let retentionDays: UInt64 = 365
 
-    func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
+    package func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
 
-    func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
+    package func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         switch command {
         case .add(let rows, let hour, let batch):
             if turn.state.isEmpty {
@@ -136,8 +142,8 @@ package struct UsageHour {
 
     package init(milliseconds: UInt64) { self.number = Int(milliseconds / Self.milliseconds) }
 
-    var ofDay: Int { self.number % Self.perDay }
-    var ledger: ActorPath { SystemPath.usage(Self.page(ofDay: self.number / Self.perDay)) }
+    package var ofDay: Int { self.number % Self.perDay }
+    package var ledger: ActorPath { SystemPath.usage(Self.page(ofDay: self.number / Self.perDay)) }
 
     func ledger(in partition: Partition, of placement: Placement) -> ActorPath {
         let name = Self.page(ofDay: self.number / Self.perDay) + "."

@@ -1,4 +1,4 @@
-internal import MeshAPI
+package import MeshAPI
 
 /// The usage of some steps. This is a stored format, and a row of `UsageReport`.
 public struct UsageRow: Codable, Hashable, Sendable {
@@ -16,7 +16,7 @@ public struct UsageRow: Codable, Hashable, Sendable {
     /// Only if the cost leaves out tokens whose price is unknown.
     public var unpriced: Bool?
 
-    init(agent: String? = nil, model: String? = nil, key: String? = nil, usage: Usage? = nil) {
+    package init(agent: String? = nil, model: String? = nil, key: String? = nil, usage: Usage? = nil) {
         self.agent = agent
         self.model = model
         self.key = key
@@ -28,7 +28,7 @@ public struct UsageRow: Codable, Hashable, Sendable {
     }
 
     /// The same row without its amounts.
-    var group: UsageRow {
+    package var group: UsageRow {
         var group = UsageRow(agent: self.agent, model: self.model, key: self.key)
         group.namespace = self.namespace
         group.time = self.time
@@ -57,7 +57,7 @@ extension Usage {
     private static let reportedCostMax = 1e12
 
     /// Model servers and workers report the amounts, and one absurd amount must not overflow a sum that is kept for a year.
-    var bounded: Usage {
+    package var bounded: Usage {
         Usage(
             tokensIn: min(max(0, self.tokensIn), Self.reportedTokensMax),
             tokensOut: min(max(0, self.tokensOut), Self.reportedTokensMax),

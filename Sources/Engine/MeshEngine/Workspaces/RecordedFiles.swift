@@ -1,12 +1,10 @@
-internal import MeshAPI
 package import MeshCore
-internal import MeshRuns
-internal import MeshStore
+package import MeshRuns
 package import MeshWorkspaces
 
 /// What a run's journal says of its workspace, and of the files that its steps have returned.
 package struct RecordedFiles {
-    private let history: RunHistory
+    package let history: RunHistory
 
     package init(of history: RunHistory) { self.history = history }
 
@@ -26,7 +24,7 @@ package struct RecordedFiles {
     }
 
     /// The files that its steps have returned. Of a path in the workspace, only the last version counts.
-    var listed: [(file: ChatFile, step: String?)] {
+    package var listed: [(file: ChatFile, step: String?)] {
         var latest: [String: String] = [:]
         let changes = self.changes
         // A step that has changed nothing has only shown its files to the model.
@@ -71,46 +69,19 @@ package struct RecordedFiles {
         let change = self.changes.first { entry in own.contains { $0.start.key == entry.step.start.key } }
         return (change?.change.before ?? after, after)
     }
-
-    /// What the parent's step gets of this run's files: the changes to a shared workspace, or for a flow or a function
-    /// a copy of the files that this run's steps have returned. An agent's model gets only what its tools say.
-    ///
-    /// - Parameter lastChange: that of the run's end, if the journal does not have it yet.
-    package func forParent(in engine: Engine, after lastChange: WorkspaceChange? = nil) async throws -> Findings {
-        let actors = engine.actors.persistent
-        if self.history.record.hasLentWorkspace {
-            guard let start = self.history.record.workspace, let last = lastChange?.after ?? self.snapshot(),
-                last != start
-            else {
-                return Findings()
-            }
-            let packs = try await Manifest(loading: last, using: actors).packs.sorted()
-            return Findings(workspace: WorkspaceChange(before: start, after: last, packs: packs))
-        }
-        let files = self.listed.map(\.file)
-        guard let parent = self.history.record.parent, !files.isEmpty,
-            engine.agent(parent.agent)?.contract.kind != "Agent",
-            try await actors.record(of: parent.run)?.rows == nil
-        else { return Findings() }
-        var room = ListedFiles()
-        var copies = [ChatFile]()
-        for var file in files where room.take(file.size) {
-            file.bytes = try await actors.bytes(of: file)
-            copies.append(file)
-        }
-        return Findings(attachments: try await actors.store(copies))
-    }
 }
 
 /// Counts the files of a workspace that are among a run's `files`.
-struct ListedFiles {
+package struct ListedFiles {
     static let bytesMax = 64 << 20
 
     private var count = 0
     private var bytes = 0
 
+    package init() {}
+
     /// False if there is no room for a file of this size.
-    mutating func take(_ size: Int) -> Bool {
+    package mutating func take(_ size: Int) -> Bool {
         guard self.count < FileTable.countMax, self.bytes + size <= Self.bytesMax else { return false }
         self.count += 1
         self.bytes += size

@@ -1,0 +1,51 @@
+package import MeshAPI
+internal import MeshCore
+internal import MeshRuns
+package import MeshStore
+
+extension RunCallbacks {
+    /// Sends nothing if the actor has no callback for this outcome.
+    package func send(_ outcome: Result<RawJSON, AgentError>, in turn: inout ActorTurn) {
+        guard let path = try? ActorPath(self.actor) else { return }
+        let (call, sent): (String?, Outcome)
+        switch outcome {
+        case .success(let output): (call, sent) = (self.onReply, .reply(output.bytes))
+        case .failure(let error): (call, sent) = (self.onError, .failed(self.failure(error)))
+        }
+        guard let call else { return }
+        var sending = TurnAnswer.Sending(callback: Array(call.utf8), outcome: sent, to: path)
+        sending.trace = self.trace
+        turn.answer.sendings.append(sending)
+    }
+}
+
+extension RunMachine {
+    mutating func takeCallbacks() -> RunCallbacks? {
+        guard self.record.actor != nil, let callbacks = try? self.turn.load(RunCallbacks.key, as: RunCallbacks.self)
+        else { return nil }
+        self.turn.state[RunCallbacks.key] = nil
+        return callbacks
+    }
+
+    /// In the last turn of the last run of a lineage.
+    mutating func callBack(with end: RunEnd) {
+        guard self.record.actor != nil else { return }
+        let callbacks = self.takeCallbacks()
+        guard end.status == .completed else {
+            let canceled = AgentError(.canceled, "the run of \(self.record.agent) was canceled")
+            callbacks?.send(.failure(end.error ?? canceled), in: &self.turn)
+            return
+        }
+        guard let callbacks, callbacks.onReply != nil else { return self.turn.release(end.parentBlob) }
+        guard let blob = end.parentBlob else { return callbacks.send(.success(end.output ?? .null), in: &self.turn) }
+        guard blob.size > RunCallbacks.outputBytesMax else {
+            self.turn.claim(blob)
+            return self.turn.tell(SystemPath.relay(self.turn.runID), LargeOutput(blob: blob, to: callbacks))
+        }
+        self.turn.release(blob)
+        let problem = "the output has more than the \(RunCallbacks.outputBytesMax >> 10) KiB that on_reply can get"
+        RunWarning(at: nil, problem).add(to: &self.record.warnings)
+        let error = AgentError(.tooLarge, "the run has completed, but \(problem)", hint: "read it from the run")
+        callbacks.send(.failure(error), in: &self.turn)
+    }
+}
