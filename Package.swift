@@ -98,7 +98,10 @@ let notInlined: Set = [
 let layers: KeyValuePairs<String, [String]> = [
     "Base": ["MeshCore", "MeshSupport", "MeshClient"],
     "Cluster": core.dropFirst() + ["MeshAPI", "MeshTransport", "MeshStorage", "MeshRuntime"],
-    "Engine": ["MeshDocuments", "MeshWorkers", "MeshRuns", "MeshStore", "MeshWorkspaces", "MeshEngine"],
+    "Engine": [
+        "MeshDocuments", "MeshWorkers", "MeshRuns", "MeshStore", "MeshWorkspaces", "MeshJournal", "MeshRunActors",
+        "MeshEngine",
+    ],
     "Models": ["MeshModels", "MeshServing"],
     "Agents": ["MeshSandbox", "MeshServices", "MeshKnowledge", "MeshAstromesh", "MeshAgents", "MeshChannels"],
     "SDK": ["MeshActors", "Mesh"],
@@ -311,10 +314,13 @@ let package = Package(
         module("MeshRuns", ["MeshAPI", "MeshCore", "MeshDocuments"]),
         module("MeshStore", ["MeshRuns", "MeshAPI", "MeshCore"]),
         module("MeshWorkspaces", ["MeshStore", "MeshRuns", "MeshAPI", "MeshCore", "CSodium", "CLZ4", "CLibcrypto"]),
+        module("MeshJournal", ["MeshWorkers", "MeshWorkspaces", "MeshSupport", metrics] + collections),
+        module("MeshRunActors", ["MeshJournal"]),
         module(
             "MeshEngine",
             [
-                "MeshStore", "MeshRuns", "MeshCore", "MeshAPI", "MeshDocuments", "MeshWorkers", "MeshSupport",
+                "MeshRunActors", "MeshStore", "MeshRuns", "MeshCore", "MeshAPI", "MeshDocuments", "MeshWorkers",
+                "MeshSupport",
                 "MeshWorkspaces", logging, metrics,
             ] + collections),
         module("MeshServices", ["MeshEngine", "MeshModels", httpClient, http1] + nio),

@@ -6,6 +6,7 @@ import Testing
 
 @testable import MeshEngine
 @testable import MeshGateway
+@testable import MeshJournal
 @testable import MeshProtocols
 @testable import MeshStore
 

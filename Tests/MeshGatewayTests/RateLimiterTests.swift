@@ -4,6 +4,7 @@ import Testing
 
 @testable import MeshEngine
 @testable import MeshGateway
+@testable import MeshJournal
 
 @Suite("Requests per minute")
 struct RateLimiterTests {

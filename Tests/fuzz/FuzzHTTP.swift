@@ -8,6 +8,7 @@ import NIOPosix
 
 @testable import MeshEngine
 @testable import MeshGateway
+@testable import MeshJournal
 
 /// A request as the server's parser hands it on: method, target, headers and body are the input's.
 @Sendable func fuzzHTTP(_ bytes: [UInt8]) {

@@ -2,6 +2,7 @@ import MeshAPI
 import MeshRuns
 
 @testable import MeshEngine
+@testable import MeshJournal
 
 // An effect is the beginning of a step's function that has an undo, whether or not the journal has heard of it.
 extension Checks {

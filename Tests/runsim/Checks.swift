@@ -6,6 +6,8 @@ import MeshWorkers
 import Synchronization
 
 @testable import MeshEngine
+@testable import MeshJournal
+@testable import MeshRunActors
 
 enum Promise: String, CaseIterable {
     case oneExecutor = "one executor for each attempt"

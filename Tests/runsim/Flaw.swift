@@ -4,6 +4,8 @@ import MeshRuns
 import MeshStore
 
 @testable import MeshEngine
+@testable import MeshJournal
+@testable import MeshRunActors
 
 /// A planted bug. Each changes an actor's turn or a worker's frames, so the engine needs no switch for it.
 enum Flaw: String, CaseIterable, ExpressibleByArgument {

@@ -1,4 +1,5 @@
 @testable import MeshEngine
+@testable import MeshJournal
 
 /// What the function of one run does.
 struct Program {

@@ -2,6 +2,7 @@ import ArgumentParser
 import FoundationEssentials
 import Logging
 import MeshEngine
+import MeshJournal
 
 @main struct RunSim: ParsableCommand {
     static let configuration = CommandConfiguration(

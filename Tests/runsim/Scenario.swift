@@ -5,6 +5,7 @@ import MeshPlacement
 import MeshRuns
 
 @testable import MeshEngine
+@testable import MeshJournal
 
 /// What a search generates.
 enum Subject: String, CaseIterable, ExpressibleByArgument {

@@ -2,6 +2,7 @@ import MeshAPI
 import MeshRuns
 
 @testable import MeshEngine
+@testable import MeshJournal
 
 /// One execution of a run's program in a worker, as an SDK would perform it.
 ///

@@ -6,6 +6,7 @@ import MeshPlacement
 import Synchronization
 
 @testable import MeshEngine
+@testable import MeshJournal
 @testable import MeshServices
 @testable import MeshWorkers
 

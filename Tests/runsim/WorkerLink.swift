@@ -4,6 +4,7 @@ import MeshStore
 import MeshWorkers
 
 @testable import MeshEngine
+@testable import MeshJournal
 
 /// One connection of a worker to a node's real `WorkerHub`. Messages keep their order, and may be late.
 final class WorkerLink: WorkerSocket, @unchecked Sendable {

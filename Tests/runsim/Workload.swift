@@ -5,6 +5,7 @@ import MeshRuns
 import MeshStore
 
 @testable import MeshEngine
+@testable import MeshJournal
 
 /// Generated agents, and the clients that start, signal, cancel and schedule them. A run's input is its program's number.
 final class Workload: Scenario, @unchecked Sendable {

@@ -3,6 +3,7 @@ import MeshStore
 import Synchronization
 
 @testable import MeshEngine
+@testable import MeshJournal
 @testable import MeshServices
 
 /// The nodes and workers of one seed, the network between them, and the faults that befall them.

@@ -1,6 +1,6 @@
 package import MeshAPI
 internal import MeshCore
-internal import MeshEngine
+internal import MeshJournal
 package import MeshRuns
 internal import Synchronization
 

@@ -2,6 +2,8 @@ package import Logging
 internal import MeshAPI
 package import MeshCore
 internal import MeshDocuments
+public import MeshJournal
+public import MeshRunActors
 internal import MeshRuns
 package import MeshStore
 internal import MeshWorkers

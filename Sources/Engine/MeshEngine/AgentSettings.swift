@@ -1,4 +1,5 @@
 package import MeshCore
+public import MeshJournal
 package import MeshRuns
 package import MeshStore
 

@@ -3,8 +3,8 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
 internal import MeshDocuments
-internal import MeshEngine
 internal import MeshGateway
+internal import MeshJournal
 internal import MeshMembership
 internal import MeshPlacement
 internal import MeshSandbox

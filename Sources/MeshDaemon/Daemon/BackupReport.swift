@@ -1,10 +1,11 @@
 internal import MeshAPI
 internal import MeshCore
-package import MeshEngine
 internal import MeshGateway
+package import MeshJournal
 internal import MeshMailboxes
 internal import MeshPlacement
 internal import MeshRaft
+package import MeshRunActors
 internal import MeshRuntime
 internal import MeshStorage
 

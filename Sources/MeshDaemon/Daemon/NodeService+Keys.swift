@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshMembership
 internal import MeshRuntime
 internal import MeshTransport

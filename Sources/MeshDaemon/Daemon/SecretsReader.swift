@@ -1,7 +1,7 @@
 internal import MeshAPI
 internal import MeshAgents
-internal import MeshEngine
 internal import MeshGateway
+internal import MeshJournal
 internal import MeshMembership
 internal import MeshModels
 internal import MeshPlacement

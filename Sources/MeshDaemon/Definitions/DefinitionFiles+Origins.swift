@@ -2,6 +2,7 @@ internal import FoundationEssentials
 package import MeshAPI
 internal import MeshCore
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshPlacement
 internal import MeshWorkers
 

@@ -4,6 +4,7 @@ internal import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
 internal import MeshGateway
+internal import MeshJournal
 internal import MeshKnowledge
 internal import MeshPlacement
 internal import MeshRuntime

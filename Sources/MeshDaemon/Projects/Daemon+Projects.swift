@@ -2,6 +2,7 @@ internal import FoundationEssentials
 internal import Logging
 internal import MeshAPI
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuntime
 internal import MeshWorkers
 

@@ -3,6 +3,7 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
 internal import MeshGateway
+internal import MeshJournal
 internal import MeshPlacement
 internal import MeshRuntime
 internal import MeshServing

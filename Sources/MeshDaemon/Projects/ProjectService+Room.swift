@@ -1,6 +1,7 @@
 internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuntime
 internal import MeshWorkers
 

@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshEngine
 internal import MeshGateway
+internal import MeshJournal
 internal import MeshPlacement
 internal import MeshServices
 internal import MeshWorkers

@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshAgents
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshKnowledge
 internal import MeshMembership
 internal import MeshRuntime

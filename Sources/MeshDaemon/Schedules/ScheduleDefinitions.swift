@@ -2,6 +2,7 @@ internal import Logging
 internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshPlacement
 internal import MeshRuntime
 internal import MeshServices

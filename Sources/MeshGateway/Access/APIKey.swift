@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
 public import MeshEngine
+public import MeshJournal
 internal import MeshPlacement
 public import MeshRuns
 

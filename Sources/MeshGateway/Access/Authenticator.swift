@@ -3,6 +3,7 @@ internal import HummingbirdCore
 internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
+internal import MeshJournal
 
 /// Finds out who sends a request to one listener, and whether that caller may use the route.
 struct Authenticator: Sendable {

@@ -2,6 +2,8 @@ internal import HTTPTypes
 internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
+internal import MeshJournal
+internal import MeshRunActors
 internal import MeshRuns
 internal import MeshStore
 

@@ -1,6 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
-package import MeshEngine
+package import MeshJournal
 internal import MeshPlacement
 
 /// Says which claims of a JWT hold its audience, its subject, its role and its namespace, and what their values mean.

@@ -1,5 +1,5 @@
 internal import HTTPTypes
-internal import MeshEngine
+internal import MeshJournal
 
 /// A caller that has shown who it is.
 struct Credential: Sendable {

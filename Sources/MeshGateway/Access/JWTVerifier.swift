@@ -1,7 +1,7 @@
 public import Logging
 internal import MeshAPI
 internal import MeshCore
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshPlacement
 
 /// Checks the JWTs of one issuer, and reads the caller from their claims.

@@ -5,6 +5,7 @@ internal import HummingbirdCore
 internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshModels
 internal import Synchronization
 

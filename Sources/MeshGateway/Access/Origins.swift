@@ -1,6 +1,6 @@
 internal import HTTPTypes
 internal import Hummingbird
-internal import MeshEngine
+internal import MeshJournal
 
 /// Decides which web pages may use one listener.
 struct Origins: Sendable {

@@ -1,5 +1,5 @@
 internal import MeshCore
-internal import MeshEngine
+internal import MeshJournal
 internal import Synchronization
 
 /// Limits the requests of each caller on this node. A caller may use a minute's allowance at once.

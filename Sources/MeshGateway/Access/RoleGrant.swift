@@ -1,4 +1,4 @@
-internal import MeshEngine
+internal import MeshJournal
 
 /// A role, with the namespace in which it holds. The highest role sorts first.
 struct RoleGrant: Hashable, Comparable, Sendable {

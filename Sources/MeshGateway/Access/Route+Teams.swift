@@ -2,6 +2,7 @@ internal import HTTPTypes
 internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
+internal import MeshJournal
 
 extension Route {
     /// What a caller with a namespace may reach through the route, if its role allows that.

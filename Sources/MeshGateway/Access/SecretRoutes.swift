@@ -4,6 +4,7 @@ package import MeshAPI
 internal import MeshAgents
 internal import MeshCore
 internal import MeshEngine
+internal import MeshJournal
 package import MeshPlacement
 internal import MeshServices
 

@@ -4,7 +4,7 @@ internal import HummingbirdCore
 internal import Logging
 internal import MeshAPI
 internal import MeshCore
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshMembership
 
 /// The node's events and log lines.

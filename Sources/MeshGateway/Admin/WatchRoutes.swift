@@ -2,7 +2,7 @@ internal import HTTPTypes
 internal import HummingbirdCore
 package import MeshAPI
 internal import MeshCore
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshPlacement
 package import MeshWorkers
 

@@ -3,6 +3,7 @@ internal import HummingbirdCore
 internal import MeshAPI
 internal import MeshCore
 package import MeshEngine
+package import MeshJournal
 internal import MeshWorkers
 
 /// Deploys projects. Each call can be repeated, also through another node.

@@ -4,6 +4,7 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshKnowledge
 internal import MeshRuns
 

@@ -3,6 +3,7 @@ internal import HummingbirdCore
 internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 internal import MeshServices
 

@@ -1,7 +1,7 @@
 package import HTTPTypes
 package import MeshAPI
 package import MeshCore
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 
 extension RoutedRequest {

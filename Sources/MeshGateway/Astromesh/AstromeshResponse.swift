@@ -1,7 +1,7 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import MeshAPI
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 
 extension Response {

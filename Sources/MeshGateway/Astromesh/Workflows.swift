@@ -3,6 +3,7 @@ internal import MeshAgents
 internal import MeshAstromesh
 internal import MeshCore
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshStore
 
 // What Astromesh's routes show of workflows and chains.

@@ -2,7 +2,7 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
 internal import MeshDocuments
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 
 /// What an editor shows of a draft: the answer of `POST /v1/drafts`.

@@ -3,6 +3,7 @@ internal import MeshAgents
 internal import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshPlacement
 internal import MeshWorkers
 

@@ -2,6 +2,7 @@ internal import HTTPTypes
 internal import Hummingbird
 internal import MeshCore
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshSupport
 internal import NIOCore
 

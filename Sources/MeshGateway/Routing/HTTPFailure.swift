@@ -3,7 +3,7 @@ package import HTTPTypes
 package import HummingbirdCore
 internal import MeshAPI
 package import MeshCore
-internal import MeshEngine
+internal import MeshJournal
 internal import NIOCore
 
 /// An answer that is not a success: what the error body says, and the status and headers around it.

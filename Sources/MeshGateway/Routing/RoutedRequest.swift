@@ -2,6 +2,7 @@ package import HTTPTypes
 internal import MeshAPI
 package import MeshCore
 package import MeshEngine
+package import MeshJournal
 internal import MeshPlacement
 internal import MeshSupport
 

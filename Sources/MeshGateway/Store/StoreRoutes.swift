@@ -4,6 +4,7 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
 internal import MeshEngine
+internal import MeshJournal
 public import MeshStore
 internal import MeshSupport
 internal import NIOCore

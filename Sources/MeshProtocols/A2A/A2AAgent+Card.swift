@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
+internal import MeshJournal
 
 extension A2AAgent {
     /// Has nothing but what the request has named.

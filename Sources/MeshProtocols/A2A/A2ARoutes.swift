@@ -5,6 +5,7 @@ internal import MeshAgents
 internal import MeshCore
 package import MeshEngine
 package import MeshGateway
+package import MeshJournal
 internal import MeshRuns
 
 /// A2A 1.0 and 0.3 over JSON-RPC and HTTP+JSON, for each agent.

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 
 /// The events of a task: a snapshot, and then updates until the task ends or asks a question.

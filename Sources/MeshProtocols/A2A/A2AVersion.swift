@@ -1,5 +1,5 @@
 internal import MeshAPI
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 
 /// A version of A2A, and the JSON that it has for tasks.

@@ -2,6 +2,7 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshEngine
 internal import MeshGateway
+internal import MeshJournal
 internal import MeshRuns
 
 /// Turns a part of a run into the events of AG-UI.

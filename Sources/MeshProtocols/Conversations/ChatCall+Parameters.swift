@@ -4,6 +4,7 @@ internal import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
 internal import MeshGateway
+internal import MeshJournal
 
 // Client-side tools and formats. Chat completions nest a definition below its type's name, and the others do not.
 extension ChatCall {

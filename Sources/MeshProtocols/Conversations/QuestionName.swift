@@ -2,6 +2,7 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 internal import MeshServices
 

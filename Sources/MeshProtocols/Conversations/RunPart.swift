@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 
 /// What one response shows of a run: from its start or from a question, to the next question or its end.

@@ -4,6 +4,7 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
 internal import MeshGateway
+internal import MeshJournal
 internal import MeshRuns
 internal import MeshServices
 

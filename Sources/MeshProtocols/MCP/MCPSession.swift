@@ -5,6 +5,7 @@ internal import MeshAgents
 internal import MeshCore
 internal import MeshEngine
 internal import MeshGateway
+internal import MeshJournal
 internal import MeshRuns
 internal import MeshServices
 internal import MeshStore

@@ -1,5 +1,6 @@
 internal import MeshCore
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 
 // Desktop clients and model providers take only tool names of up to 64 letters, digits, `_` and `-`.

@@ -6,6 +6,7 @@ internal import MeshAgents
 internal import MeshCore
 internal import MeshEngine
 internal import MeshGateway
+internal import MeshJournal
 internal import MeshRuns
 
 /// A checked chat completion whose model is an agent. It is a part of a durable run.

@@ -3,6 +3,7 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshEngine
 internal import MeshGateway
+internal import MeshJournal
 internal import MeshRuns
 internal import MeshServices
 

@@ -1,4 +1,5 @@
 internal import MeshEngine
+internal import MeshJournal
 
 extension AgentService {
     private struct Enough: Error {}

@@ -5,6 +5,7 @@ internal import MeshAgents
 internal import MeshClient
 internal import MeshDocuments
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 internal import MeshSupport
 

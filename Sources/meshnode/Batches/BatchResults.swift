@@ -3,7 +3,7 @@ internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshClient
 internal import MeshCore
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 internal import MeshServices
 internal import MeshSupport

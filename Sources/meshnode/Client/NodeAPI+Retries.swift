@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshClient
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 internal import MeshServices
 internal import MeshSupport

@@ -1,7 +1,7 @@
 internal import MeshAPI
 internal import MeshClient
 internal import MeshCore
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshServices
 
 // Reading runs in parts.

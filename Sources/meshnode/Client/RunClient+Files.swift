@@ -1,6 +1,6 @@
 internal import MeshAPI
 internal import MeshClient
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshServices
 internal import MeshWorkspaces
 

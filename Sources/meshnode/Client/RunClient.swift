@@ -3,7 +3,7 @@ internal import Glibc
 internal import MeshAPI
 internal import MeshClient
 internal import MeshCore
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 internal import MeshSupport
 internal import Synchronization

@@ -1,8 +1,8 @@
 internal import ArgumentParser
 internal import MeshAPI
 internal import MeshDocuments
-internal import MeshEngine
 internal import MeshGateway
+internal import MeshJournal
 internal import MeshSupport
 
 struct APIKeyCommand: AsyncParsableCommand {

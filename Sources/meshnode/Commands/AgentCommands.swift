@@ -4,6 +4,7 @@ internal import Glibc
 internal import MeshAPI
 internal import MeshClient
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 internal import MeshSupport
 

@@ -1,6 +1,6 @@
 internal import ArgumentParser
 internal import MeshAPI
-internal import MeshEngine
+internal import MeshJournal
 
 struct AuditCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(

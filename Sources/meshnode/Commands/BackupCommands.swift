@@ -2,7 +2,7 @@ internal import ArgumentParser
 internal import MeshAPI
 internal import MeshClient
 internal import MeshDaemon
-internal import MeshEngine
+internal import MeshRunActors
 
 struct BackupCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(

@@ -2,7 +2,7 @@ internal import ArgumentParser
 internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshClient
-internal import MeshEngine
+internal import MeshJournal
 
 // Words that only the node knows. A shell waits for them, so whatever fails completes to nothing, soon.
 

@@ -1,6 +1,7 @@
 internal import ArgumentParser
 internal import MeshAPI
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshServices
 
 struct CostCommand: DataDirectoryCommand {

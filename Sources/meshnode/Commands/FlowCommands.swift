@@ -3,7 +3,7 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshDaemon
 internal import MeshDocuments
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshPlacement
 internal import MeshRuns
 

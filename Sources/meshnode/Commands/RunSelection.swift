@@ -2,6 +2,7 @@ internal import ArgumentParser
 internal import MeshAPI
 internal import MeshClient
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshServices
 internal import MeshSupport
 

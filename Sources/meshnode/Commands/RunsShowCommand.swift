@@ -1,7 +1,7 @@
 internal import ArgumentParser
 internal import MeshAPI
 internal import MeshClient
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 internal import MeshServices
 internal import MeshSupport

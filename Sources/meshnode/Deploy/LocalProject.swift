@@ -3,8 +3,8 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshDaemon
 internal import MeshDocuments
-internal import MeshEngine
 internal import MeshGateway
+internal import MeshJournal
 internal import MeshPlacement
 internal import MeshWorkspaces
 

@@ -4,7 +4,7 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshClient
 internal import MeshCore
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 internal import MeshSupport
 internal import Synchronization

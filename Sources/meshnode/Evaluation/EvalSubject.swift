@@ -2,7 +2,7 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshClient
 internal import MeshDocuments
-internal import MeshEngine
+internal import MeshJournal
 
 /// What `eval` runs the cases with: an applied agent, a version of its workers, or a file.
 struct EvalSubject: Sendable {

@@ -2,7 +2,8 @@ internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshClient
 internal import MeshCore
-internal import MeshEngine
+internal import MeshJournal
+internal import MeshRunActors
 internal import MeshRuns
 internal import MeshServices
 

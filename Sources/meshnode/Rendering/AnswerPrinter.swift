@@ -1,5 +1,5 @@
 internal import MeshAPI
-internal import MeshEngine
+internal import MeshJournal
 
 /// Prints a run's answer on standard output as it streams, and its tools and children on standard error.
 struct AnswerPrinter {

@@ -1,5 +1,5 @@
 internal import MeshAPI
-internal import MeshEngine
+internal import MeshJournal
 
 /// What the sandboxes of a run and of its children have sent, for `runs show`.
 enum NetworkText {

@@ -1,6 +1,6 @@
 internal import FoundationEssentials
 internal import MeshAPI
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 
 /// Runs, for people.

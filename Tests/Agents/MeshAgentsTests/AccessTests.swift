@@ -3,6 +3,8 @@ import Testing
 
 @testable import MeshAgents
 @testable import MeshEngine
+@testable import MeshJournal
+@testable import MeshRunActors
 @testable import MeshStore
 
 @Suite("Callers and their budgets")

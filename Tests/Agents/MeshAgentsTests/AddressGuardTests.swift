@@ -3,6 +3,7 @@ import Testing
 
 @testable import MeshAgents
 @testable import MeshEngine
+@testable import MeshJournal
 @testable import MeshServices
 
 /// These tests only classify text; none of them connects anywhere.

@@ -5,6 +5,7 @@ import Testing
 
 @testable import MeshAgents
 @testable import MeshEngine
+@testable import MeshJournal
 @testable import MeshKnowledge
 @testable import MeshStore
 

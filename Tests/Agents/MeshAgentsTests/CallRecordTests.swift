@@ -3,6 +3,7 @@ import MeshRuns
 import Testing
 
 @testable import MeshEngine
+@testable import MeshJournal
 @testable import MeshServices
 
 /// Writes a journal by hand.

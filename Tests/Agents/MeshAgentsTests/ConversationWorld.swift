@@ -6,6 +6,7 @@ import Synchronization
 
 @testable import MeshAgents
 @testable import MeshEngine
+@testable import MeshJournal
 
 /// The model and the tools of a generated session. They follow a plan, and note what is wrong with a request.
 ///

@@ -6,6 +6,8 @@ import MeshStore
 import Testing
 
 @testable import MeshEngine
+@testable import MeshJournal
+@testable import MeshRunActors
 
 /// Run actors and gates, with the order of their messages and the time in the test's hands.
 private struct Actors {

@@ -5,6 +5,7 @@ import Testing
 
 @testable import MeshAgents
 @testable import MeshEngine
+@testable import MeshJournal
 
 /// The signals of these flows arrive while no attempt executes, so a replay finds all their outcomes at once.
 @Suite struct FlowOrderTests {

@@ -7,6 +7,7 @@ import Testing
 @testable import MeshAgents
 @testable import MeshAstromesh
 @testable import MeshEngine
+@testable import MeshJournal
 @testable import MeshServices
 @testable import MeshStore
 

@@ -4,6 +4,7 @@ import Testing
 
 @testable import MeshAgents
 @testable import MeshEngine
+@testable import MeshJournal
 
 @Suite struct GuardrailTests {
     private static func guardrails(_ rules: String) throws -> Guardrails {

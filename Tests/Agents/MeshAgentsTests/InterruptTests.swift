@@ -4,6 +4,8 @@ import Synchronization
 import Testing
 
 @testable import MeshEngine
+@testable import MeshJournal
+@testable import MeshRunActors
 @testable import MeshStore
 
 @Suite("A message that interrupts") struct InterruptTests {

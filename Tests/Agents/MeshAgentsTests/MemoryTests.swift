@@ -3,6 +3,7 @@ import Testing
 
 @testable import MeshAgents
 @testable import MeshEngine
+@testable import MeshJournal
 @testable import MeshKnowledge
 
 extension VectorIndex {

@@ -6,6 +6,8 @@ import Testing
 
 @testable import MeshAgents
 @testable import MeshEngine
+@testable import MeshJournal
+@testable import MeshRunActors
 @testable import MeshServices
 @testable import MeshStore
 

@@ -4,6 +4,8 @@ import MeshRuns
 import Testing
 
 @testable import MeshEngine
+@testable import MeshJournal
+@testable import MeshRunActors
 @testable import MeshServices
 @testable import MeshStore
 

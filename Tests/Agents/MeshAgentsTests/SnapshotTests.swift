@@ -4,6 +4,7 @@ import MeshRuns
 import Testing
 
 @testable import MeshEngine
+@testable import MeshJournal
 @testable import MeshStore
 @testable import MeshWorkspaces
 

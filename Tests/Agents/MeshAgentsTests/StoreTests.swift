@@ -6,6 +6,7 @@ import Testing
 
 @testable import MeshAgents
 @testable import MeshEngine
+@testable import MeshJournal
 @testable import MeshStore
 
 /// An in-memory mesh that can lose the answers to writes.

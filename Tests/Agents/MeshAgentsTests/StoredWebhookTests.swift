@@ -1,6 +1,7 @@
 import MeshAPI
 import MeshCore
 import MeshEngine
+import MeshJournal
 import MeshStore
 import Testing
 

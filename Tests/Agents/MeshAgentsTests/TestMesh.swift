@@ -9,6 +9,8 @@ import Testing
 
 @testable import MeshAgents
 @testable import MeshEngine
+@testable import MeshJournal
+@testable import MeshRunActors
 @testable import MeshStore
 
 /// What happens to one command that an attempt sends.

@@ -7,6 +7,7 @@ import Testing
 
 @testable import MeshAgents
 @testable import MeshEngine
+@testable import MeshJournal
 @testable import MeshServices
 
 @Suite(.timeLimit(.minutes(1))) struct ToolReplayTests {

@@ -4,6 +4,7 @@ import Testing
 
 @testable import MeshAgents
 @testable import MeshEngine
+@testable import MeshJournal
 
 @Suite struct ValuesTests {
     /// A parser would refuse the first number, with another error.

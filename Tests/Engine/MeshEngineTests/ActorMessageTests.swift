@@ -3,7 +3,7 @@ import MeshCore
 import MeshRuns
 import Testing
 
-@testable import MeshEngine
+@testable import MeshJournal
 
 @Suite("A run's call of an actor") struct ActorMessageTests {
     private static func end(of outcome: Outcome) -> StepEnd { StepEnd(of: outcome, at: "pay#0", hiding: Redactor()) }

@@ -2,6 +2,7 @@ import MeshCore
 import Testing
 
 @testable import MeshEngine
+@testable import MeshJournal
 
 @Test("runs count against the backlog while a new leader reads their keys, and one that ends meanwhile stays away")
 func backlogWhileReading() {

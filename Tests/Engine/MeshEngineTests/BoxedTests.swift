@@ -1,7 +1,8 @@
 import MeshAPI
 import Testing
 
-@testable import MeshEngine
+@testable import MeshJournal
+@testable import MeshRunActors
 
 @Suite struct BoxedTests {
     private static let ended = RunRecord(agent: "a", fingerprint: "f", created: 1, retention: 2)

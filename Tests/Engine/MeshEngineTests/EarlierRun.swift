@@ -2,7 +2,7 @@ import MeshAPI
 import MeshRuns
 import MeshWorkers
 
-@testable import MeshEngine
+@testable import MeshJournal
 
 /// A worker's run in memory, and what its retry would do with a step.
 struct EarlierRun: Sendable {

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import MeshEngine
+@testable import MeshJournal
 
 @Suite struct EffectRankTests {
     private static func write(_ number: Int, isPush: Bool = false, status: Int? = 200) -> NetworkWrite {

@@ -2,7 +2,8 @@ import MeshAPI
 import MeshCore
 import Testing
 
-@testable import MeshEngine
+@testable import MeshJournal
+@testable import MeshRunActors
 
 @Suite("An open run") struct OpenRunTests {
     private static let usage = #"{"cost":0,"tokens_in":1,"tokens_out":2}"#

@@ -1,7 +1,8 @@
 import MeshRuns
 import Testing
 
-@testable import MeshEngine
+@testable import MeshJournal
+@testable import MeshRunActors
 
 struct ProviderBudgetTests {
     private static func limited(seed: UInt64) -> ProviderSimulation {

@@ -1,7 +1,8 @@
 import MeshCore
 import MeshRuns
 
-@testable import MeshEngine
+@testable import MeshJournal
+@testable import MeshRunActors
 
 /// Rows that call a simulated provider through a real `ProviderBudget`, in virtual milliseconds.
 struct ProviderSimulation {

@@ -2,7 +2,7 @@ import MeshAPI
 import MeshRuns
 import Testing
 
-@testable import MeshEngine
+@testable import MeshJournal
 
 @Suite("A stored retry by position") struct RetryByPositionTests {
     private static let plan = """

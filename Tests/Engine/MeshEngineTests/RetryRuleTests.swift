@@ -2,7 +2,7 @@ import MeshAPI
 import MeshRuns
 import Testing
 
-@testable import MeshEngine
+@testable import MeshJournal
 
 /// The tables of docs/reference/retries.md, from a run's journal to the fate of a step in its retry.
 @Suite("The rule of retries") struct RetryRuleTests {

@@ -3,7 +3,7 @@ import MeshCore
 import MeshRuns
 import Testing
 
-@testable import MeshEngine
+@testable import MeshJournal
 
 @Suite("A settlement") struct SettlementTests {
     typealias Step = EarlierRun.Step

@@ -2,7 +2,7 @@ import MeshAPI
 import MeshRuns
 import Testing
 
-@testable import MeshEngine
+@testable import MeshJournal
 
 @Suite struct StepTableTests {
     /// Without an input, the step hides it.

@@ -2,6 +2,7 @@ import MeshAPI
 import Testing
 
 @testable import MeshEngine
+@testable import MeshJournal
 @testable import meshnode
 
 @Suite("The streamed answer")

@@ -3,6 +3,7 @@ import MeshRuns
 import MeshStore
 
 @testable import MeshEngine
+@testable import MeshJournal
 
 /// Compares what the user, the model and the tools have done with what the session says.
 final class ConversationChecks: @unchecked Sendable {

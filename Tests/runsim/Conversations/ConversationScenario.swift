@@ -6,6 +6,7 @@ import MeshRuns
 
 @testable import MeshAgents
 @testable import MeshEngine
+@testable import MeshJournal
 
 /// One generated session: the real code of `kind: Agent` and of workers' chats, with a simulated user, model and tools.
 ///

@@ -3,6 +3,8 @@ import MeshRuns
 import MeshStore
 
 @testable import MeshEngine
+@testable import MeshJournal
+@testable import MeshRunActors
 
 // The planted bugs of generated sessions. Each changes a command for an actor, or the entries that follow it.
 extension Flaw {

@@ -3,6 +3,7 @@ import MeshCore
 import MeshRuns
 
 @testable import MeshEngine
+@testable import MeshJournal
 @testable import MeshServices
 
 /// Makes the requests about one session. It repeats a request that a fault has hit, as an application would.

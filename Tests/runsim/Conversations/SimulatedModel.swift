@@ -2,6 +2,7 @@ import MeshAPI
 import MeshRuns
 
 @testable import MeshEngine
+@testable import MeshJournal
 
 /// The model of all agents of a generated session. It follows the user's plan.
 final class SimulatedModel: ChatModel, @unchecked Sendable {

@@ -2,6 +2,7 @@ import MeshAPI
 import MeshRuns
 
 @testable import MeshEngine
+@testable import MeshJournal
 @testable import MeshServices
 
 /// Takes random actions in one session, and has the session checked after each.

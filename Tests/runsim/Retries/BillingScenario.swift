@@ -4,6 +4,7 @@ import MeshPlacement
 import MeshRuns
 
 @testable import MeshEngine
+@testable import MeshJournal
 
 /// One billing program that fails, the bank that sees its effects, and a person who retries it until it completes.
 final class BillingScenario: Scenario, @unchecked Sendable {

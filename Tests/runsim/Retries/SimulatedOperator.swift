@@ -2,6 +2,7 @@ import MeshAPI
 import MeshRuns
 
 @testable import MeshEngine
+@testable import MeshJournal
 @testable import MeshServices
 
 /// Retries a billing run until it completes, and settles its steps from the bank's books.

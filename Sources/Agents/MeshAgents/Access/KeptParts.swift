@@ -1,5 +1,5 @@
 package import MeshAPI
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshModels
 package import MeshPlacement
 

@@ -2,6 +2,7 @@ internal import MeshAPI
 internal import MeshAstromesh
 internal import MeshDocuments
 public import MeshEngine
+public import MeshJournal
 public import MeshRuns
 
 extension Agent {

@@ -2,7 +2,7 @@ public import MeshAPI
 internal import MeshAstromesh
 public import MeshCore
 public import MeshDocuments
-public import MeshEngine
+public import MeshJournal
 internal import MeshKnowledge
 public import MeshPlacement
 

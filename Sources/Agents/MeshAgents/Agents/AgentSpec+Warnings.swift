@@ -2,6 +2,7 @@ internal import MeshAPI
 internal import MeshAstromesh
 internal import MeshCore
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshKnowledge
 internal import MeshModels
 internal import MeshPlacement

@@ -2,6 +2,7 @@ public import MeshAPI
 package import MeshAstromesh
 public import MeshDocuments
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshKnowledge
 public import MeshModels
 internal import MeshRuns

@@ -1,7 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 internal import MeshSandbox
 

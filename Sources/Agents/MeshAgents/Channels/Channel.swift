@@ -2,7 +2,7 @@ internal import CSodium
 internal import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshKnowledge
 internal import MeshModels
 internal import MeshRuns

@@ -2,6 +2,7 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 
 /// Which events of a channel start a run, and which input, base, session, user and labels that run has.

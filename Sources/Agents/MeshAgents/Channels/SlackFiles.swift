@@ -3,6 +3,7 @@ internal import Logging
 internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshModels
 internal import MeshRuns
 internal import MeshServices

@@ -1,5 +1,6 @@
 internal import MeshAPI
 package import MeshEngine
+package import MeshJournal
 package import MeshModels
 internal import MeshRuns
 internal import MeshServices

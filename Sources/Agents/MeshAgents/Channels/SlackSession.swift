@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
+internal import MeshRunActors
 internal import MeshRuns
 internal import MeshStore
 

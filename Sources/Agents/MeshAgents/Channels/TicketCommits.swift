@@ -1,6 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 internal import MeshSandbox
 internal import MeshStore

@@ -1,6 +1,7 @@
 internal import MeshAPI
 package import MeshCore
 package import MeshEngine
+package import MeshJournal
 internal import MeshModels
 package import MeshPlacement
 internal import MeshRuns

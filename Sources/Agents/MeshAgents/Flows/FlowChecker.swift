@@ -1,6 +1,6 @@
 internal import MeshAPI
 internal import MeshAstromesh
-public import MeshEngine
+public import MeshJournal
 internal import MeshRuns
 
 /// Finds, without running a flow, missing agents, contracts that do not fit, and loops that cannot end.

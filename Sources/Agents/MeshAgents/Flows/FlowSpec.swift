@@ -3,6 +3,7 @@ package import MeshAstromesh
 internal import MeshCore
 public import MeshDocuments
 public import MeshEngine
+public import MeshJournal
 public import MeshPlacement
 public import MeshRuns
 

@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshKnowledge
 internal import MeshRuns
 internal import Synchronization

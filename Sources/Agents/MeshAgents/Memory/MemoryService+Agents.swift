@@ -1,6 +1,7 @@
 public import MeshAPI
 internal import MeshCore
 internal import MeshEngine
+internal import MeshJournal
 public import MeshKnowledge
 internal import MeshPlacement
 internal import MeshStore

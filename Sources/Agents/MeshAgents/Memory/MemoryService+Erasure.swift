@@ -1,6 +1,7 @@
 internal import MeshAPI
 package import MeshCore
 package import MeshEngine
+package import MeshJournal
 public import MeshKnowledge
 package import MeshServices
 internal import MeshStore

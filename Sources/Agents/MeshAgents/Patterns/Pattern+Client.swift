@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshDocuments
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 
 // The tools and the format of a `ClientRequest`.

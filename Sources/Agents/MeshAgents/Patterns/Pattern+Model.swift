@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 
 // The model step that all patterns share.

@@ -1,4 +1,4 @@
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 
 extension Pattern {

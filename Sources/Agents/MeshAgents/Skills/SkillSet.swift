@@ -1,7 +1,7 @@
 package import MeshAPI
 package import MeshCore
 internal import MeshDocuments
-internal import MeshEngine
+internal import MeshJournal
 package import MeshPlacement
 internal import MeshRuns
 internal import MeshStore

@@ -1,6 +1,6 @@
 internal import MeshAPI
 internal import MeshDocuments
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshKnowledge
 internal import MeshMembership
 package import MeshModels

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshKnowledge
 internal import MeshModels
 internal import MeshRuns

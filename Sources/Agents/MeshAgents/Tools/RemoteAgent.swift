@@ -3,7 +3,7 @@ internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshKnowledge
 internal import MeshModels
 internal import MeshRuns

@@ -1,5 +1,6 @@
 internal import MeshDocuments
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 
 /// An agent's `spec.permissions`: which of its tools the model may call. A final `*` matches any rest of a name.

@@ -1,7 +1,7 @@
 internal import AsyncHTTPClient
 internal import MeshAPI
 internal import MeshDocuments
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshModels
 internal import MeshSandbox
 internal import NIOCore

@@ -1,6 +1,6 @@
 internal import MeshAPI
 internal import MeshAgents
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 
 /// What the channel writes on a ticket. A ticket may be public, so it gets no error's message and no tool's output.

@@ -2,6 +2,7 @@ internal import Logging
 internal import MeshAPI
 internal import MeshAgents
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 internal import NIOHTTP1
 

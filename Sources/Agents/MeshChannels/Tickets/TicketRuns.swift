@@ -3,6 +3,8 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
 internal import MeshEngine
+internal import MeshJournal
+internal import MeshRunActors
 internal import MeshRuns
 internal import MeshServices
 internal import MeshStore

@@ -1,7 +1,9 @@
 internal import MeshAPI
 internal import MeshCore
 package import MeshEngine
+package import MeshJournal
 internal import MeshPlacement
+package import MeshRunActors
 package import MeshRuns
 internal import MeshStore
 

@@ -1,6 +1,6 @@
 package import MeshAPI
 package import MeshCore
-internal import MeshEngine
+internal import MeshRunActors
 package import MeshStore
 
 /// An append-only list that belongs to no run: a collection of vectors, or a log of episodes.

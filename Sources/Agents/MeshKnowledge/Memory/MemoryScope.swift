@@ -1,5 +1,5 @@
 package import MeshAPI
-package import MeshEngine
+package import MeshJournal
 internal import MeshRuns
 
 /// Selects passages. Unset fields match all.

@@ -1,6 +1,7 @@
 internal import MeshAPI
 package import MeshDocuments
 package import MeshEngine
+package import MeshJournal
 package import MeshModels
 package import MeshRuns
 

@@ -2,6 +2,7 @@ public import MeshAPI
 public import MeshCore
 package import MeshDocuments
 internal import MeshEngine
+internal import MeshJournal
 package import MeshRuns
 
 /// Limits a search to the documents whose metadata has certain values.

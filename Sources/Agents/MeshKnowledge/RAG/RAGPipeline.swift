@@ -1,6 +1,7 @@
 public import MeshAPI
 package import MeshCore
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshModels
 internal import MeshPlacement
 internal import MeshRuns

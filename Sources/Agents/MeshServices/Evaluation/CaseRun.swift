@@ -1,5 +1,7 @@
 internal import MeshAPI
 internal import MeshEngine
+internal import MeshJournal
+internal import MeshRunActors
 internal import MeshRuns
 internal import MeshWorkers
 internal import Synchronization

@@ -1,5 +1,6 @@
 internal import MeshCore
 package import MeshEngine
+package import MeshJournal
 internal import MeshRuns
 
 /// What a run and its descendants have called.

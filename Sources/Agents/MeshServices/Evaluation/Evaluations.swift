@@ -2,6 +2,7 @@ package import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
 package import MeshEngine
+package import MeshJournal
 internal import MeshRuns
 internal import MeshWorkers
 

@@ -1,5 +1,5 @@
 internal import MeshAPI
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 
 // The steps of a run as the calls that a case records.

@@ -1,5 +1,5 @@
 internal import MeshAPI
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 
 // If a framework's step has no `purpose`, that is read from its name and from the model's reply. The reply also has the

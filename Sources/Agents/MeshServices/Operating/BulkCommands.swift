@@ -1,6 +1,8 @@
 package import MeshAPI
 package import MeshCore
 package import MeshEngine
+package import MeshJournal
+package import MeshRunActors
 internal import MeshRuns
 internal import MeshStore
 

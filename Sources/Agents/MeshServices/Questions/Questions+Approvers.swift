@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
 package import MeshEngine
+package import MeshJournal
 package import MeshRuns
 
 // Who may answer a question, and what a caller sees of a run that it may only answer.

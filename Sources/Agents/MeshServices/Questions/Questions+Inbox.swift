@@ -1,5 +1,6 @@
 internal import MeshAPI
 package import MeshEngine
+package import MeshJournal
 internal import MeshRuns
 
 // The inbox is the list of runs that wait for an answer. It has every question that its reader may answer.

@@ -2,6 +2,8 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
 package import MeshEngine
+package import MeshJournal
+package import MeshRunActors
 package import MeshRuns
 internal import MeshStore
 

@@ -1,5 +1,5 @@
 internal import MeshAPI
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 
 // One line that says what a step has done. It is made from what the caller may read, after guardrails.

@@ -1,5 +1,5 @@
 package import MeshAPI
-package import MeshEngine
+package import MeshJournal
 package import MeshRuns
 
 /// A step with its input and output, as the API shows it. In JSON the fields of `step` stand beside the others.

@@ -1,6 +1,7 @@
 package import MeshAPI
 internal import MeshCore
 package import MeshEngine
+package import MeshJournal
 internal import MeshRuns
 internal import MeshStore
 

@@ -2,6 +2,8 @@ internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshCore
 package import MeshEngine
+package import MeshJournal
+package import MeshRunActors
 internal import MeshStore
 
 package struct UsageReport: Codable, Sendable {

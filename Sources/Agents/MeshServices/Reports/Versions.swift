@@ -1,4 +1,5 @@
 package import MeshEngine
+package import MeshJournal
 package import MeshRuns
 internal import MeshWorkers
 

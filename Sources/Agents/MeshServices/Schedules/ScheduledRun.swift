@@ -1,7 +1,7 @@
 package import MeshAPI
 package import MeshCore
 package import MeshDocuments
-package import MeshEngine
+package import MeshJournal
 internal import MeshRuns
 
 /// The run that a schedule starts at each due time.

@@ -1,4 +1,5 @@
 package import MeshEngine
+package import MeshJournal
 
 extension RunSearch {
     /// Up to `limit` of the runs whose status changed at `since` or later.

@@ -1,4 +1,6 @@
 internal import MeshEngine
+internal import MeshJournal
+internal import MeshRunActors
 internal import MeshStore
 
 // Lists the runs of `IndexActor`. They come after all others, and their cursor is a slot.

@@ -1,6 +1,8 @@
 internal import MeshAPI
 package import MeshCore
 package import MeshEngine
+package import MeshJournal
+package import MeshRunActors
 internal import MeshStore
 
 /// What one call has erased of an end user.

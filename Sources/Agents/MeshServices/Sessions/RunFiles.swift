@@ -2,6 +2,7 @@ internal import AsyncHTTPClient
 internal import MeshAPI
 internal import MeshCore
 package import MeshEngine
+package import MeshJournal
 package import MeshRuns
 internal import MeshSupport
 

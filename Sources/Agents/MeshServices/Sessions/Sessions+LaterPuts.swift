@@ -1,5 +1,7 @@
 internal import MeshCore
 internal import MeshEngine
+internal import MeshJournal
+internal import MeshRunActors
 internal import MeshStore
 internal import MeshWorkspaces
 

@@ -1,6 +1,8 @@
 internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
+internal import MeshJournal
+internal import MeshRunActors
 internal import MeshRuns
 internal import MeshStore
 package import MeshWorkspaces

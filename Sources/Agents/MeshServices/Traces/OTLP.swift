@@ -1,5 +1,5 @@
 internal import MeshAPI
-internal import MeshEngine
+internal import MeshRunActors
 
 /// The messages of OTLP's trace service (opentelemetry-proto, `trace.proto`), as protobuf or as JSON.
 enum OTLP {

@@ -1,5 +1,6 @@
 internal import MeshAPI
-internal import MeshEngine
+internal import MeshJournal
+internal import MeshRunActors
 
 /// The values of `gen_ai.provider.name` in OpenTelemetry's conventions. Backends look up prices by them.
 enum ProviderName {

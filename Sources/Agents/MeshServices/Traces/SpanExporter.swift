@@ -2,7 +2,9 @@ internal import AsyncHTTPClient
 package import Logging
 internal import MeshAPI
 package import MeshEngine
+package import MeshJournal
 package import MeshModels
+package import MeshRunActors
 internal import MeshSupport
 internal import Metrics
 internal import NIOCore

@@ -2,7 +2,7 @@ package import AsyncHTTPClient
 internal import FoundationEssentials
 internal import Glibc
 internal import MeshAPI
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshModels
 internal import MeshRuns
 internal import NIOCore

@@ -1,6 +1,6 @@
 package import MeshAPI
 internal import MeshCore
-internal import MeshEngine
+internal import MeshJournal
 
 /// How runs reach the service of their node that encrypts stored credentials.
 package enum Encryption {

@@ -4,7 +4,9 @@ package import MeshAPI
 internal import MeshCapabilities
 internal import MeshCore
 package import MeshEngine
+package import MeshJournal
 internal import MeshMailboxes
+package import MeshRunActors
 internal import MeshRuns
 internal import MeshStore
 internal import MeshSupport

@@ -1,4 +1,6 @@
 internal import MeshAPI
+public import MeshJournal
+public import MeshRunActors
 
 /// Whose daily budgets a run or a request counts against.
 package struct Funding: Sendable {

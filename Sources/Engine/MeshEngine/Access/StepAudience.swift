@@ -1,4 +1,5 @@
 package import MeshAPI
+public import MeshJournal
 internal import MeshRuns
 internal import MeshStore
 

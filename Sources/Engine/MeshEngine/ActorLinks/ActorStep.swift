@@ -1,6 +1,8 @@
 package import MeshAPI
 internal import MeshCore
+public import MeshJournal
 internal import MeshPlacement
+public import MeshRunActors
 package import MeshRuns
 package import MeshWorkers
 internal import Synchronization

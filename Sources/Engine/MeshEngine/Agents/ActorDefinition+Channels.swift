@@ -1,4 +1,5 @@
 internal import MeshAPI
+public import MeshJournal
 package import MeshPlacement
 
 // Quick tests of a definition's channels, which do not decode the channels.

@@ -1,6 +1,8 @@
 public import MeshAPI
 internal import MeshCore
 public import MeshDocuments
+public import MeshJournal
+public import MeshRunActors
 public import MeshRuns
 internal import MeshStore
 

@@ -1,5 +1,6 @@
 package import MeshAPI
 internal import MeshCore
+public import MeshJournal
 package import MeshPlacement
 internal import Synchronization
 

@@ -1,3 +1,4 @@
+public import MeshJournal
 package import MeshRuns
 
 extension ModelStep {

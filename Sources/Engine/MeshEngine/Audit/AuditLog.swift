@@ -1,6 +1,8 @@
 public import Logging
 public import MeshAPI
 internal import MeshCore
+public import MeshJournal
+public import MeshRunActors
 internal import MeshStore
 internal import MeshSupport
 

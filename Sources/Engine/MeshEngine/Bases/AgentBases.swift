@@ -1,6 +1,8 @@
 internal import MeshAPI
 package import MeshCore
+public import MeshJournal
 package import MeshPlacement
+public import MeshRunActors
 package import MeshStore
 package import MeshWorkspaces
 

@@ -1,5 +1,7 @@
 internal import MeshAPI
 package import MeshCore
+public import MeshJournal
+public import MeshRunActors
 package import MeshRuns
 package import MeshStore
 

@@ -1,4 +1,5 @@
 internal import MeshAPI
+public import MeshJournal
 internal import MeshRuns
 
 /// Builds a run's exchange from its journal, however the run has ended.

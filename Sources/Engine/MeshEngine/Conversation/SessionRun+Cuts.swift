@@ -1,4 +1,5 @@
 internal import MeshAPI
+public import MeshJournal
 internal import MeshRuns
 
 // How a turn records its cuts, and finds them again.

@@ -1,3 +1,5 @@
+public import MeshJournal
+
 // The effects of the exchanges that have left a window. Each run hands their list on to the next, in its cut.
 extension SessionRun {
     /// A cut that leaves out nothing from `first` on, and lists the effects before it.

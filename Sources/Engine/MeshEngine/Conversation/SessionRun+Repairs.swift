@@ -1,4 +1,5 @@
 internal import MeshAPI
+public import MeshJournal
 internal import MeshRuns
 internal import MeshStore
 internal import Synchronization

@@ -1,3 +1,5 @@
+public import MeshJournal
+
 /// The events of a run and its descendants, from a position.
 public struct RunEvents: Sendable {
     let service: AgentService

@@ -1,4 +1,6 @@
 internal import MeshAPI
+public import MeshJournal
+public import MeshRunActors
 package import MeshRuns
 internal import Synchronization
 

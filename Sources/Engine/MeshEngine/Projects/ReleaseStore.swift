@@ -1,5 +1,6 @@
 package import MeshAPI
 internal import MeshCore
+public import MeshJournal
 internal import MeshStore
 package import MeshWorkers
 internal import Synchronization

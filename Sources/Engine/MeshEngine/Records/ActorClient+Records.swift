@@ -1,4 +1,6 @@
 package import MeshAPI
+public import MeshJournal
+public import MeshRunActors
 internal import MeshStore
 
 extension ActorClient {

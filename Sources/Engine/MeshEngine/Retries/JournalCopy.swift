@@ -1,4 +1,6 @@
 internal import MeshAPI
+public import MeshJournal
+public import MeshRunActors
 internal import MeshRuns
 package import MeshStore
 

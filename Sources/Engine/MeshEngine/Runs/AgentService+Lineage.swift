@@ -1,3 +1,5 @@
+public import MeshJournal
+
 extension AgentService {
     package var continuations: Continuations { Continuations(service: self) }
 

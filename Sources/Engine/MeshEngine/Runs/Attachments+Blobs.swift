@@ -1,4 +1,5 @@
 internal import MeshCore
+public import MeshJournal
 public import MeshRuns
 package import MeshStore
 internal import MeshWorkspaces

@@ -1,4 +1,5 @@
 public import MeshAPI
+public import MeshJournal
 public import MeshRuns
 
 extension RunView {

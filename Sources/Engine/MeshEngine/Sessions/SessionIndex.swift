@@ -1,5 +1,7 @@
 package import MeshAPI
 package import MeshCore
+public import MeshJournal
+public import MeshRunActors
 
 /// Which sessions to list. A field that is nil matches every session.
 package struct SessionFilter: Codable, Sendable {

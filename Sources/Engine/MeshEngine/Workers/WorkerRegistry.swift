@@ -1,6 +1,7 @@
 public import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
+public import MeshJournal
 public import MeshPlacement
 internal import MeshRuns
 public import MeshWorkers

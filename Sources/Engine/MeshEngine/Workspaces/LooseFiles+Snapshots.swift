@@ -1,3 +1,5 @@
+public import MeshJournal
+public import MeshRunActors
 package import MeshRuns
 internal import MeshStore
 package import MeshWorkspaces

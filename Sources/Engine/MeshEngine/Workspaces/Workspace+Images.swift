@@ -1,4 +1,5 @@
 internal import MeshAPI
+public import MeshJournal
 package import MeshRuns
 internal import Synchronization
 

@@ -1,3 +1,4 @@
+public import MeshJournal
 package import MeshRuns
 package import MeshWorkspaces
 internal import Synchronization

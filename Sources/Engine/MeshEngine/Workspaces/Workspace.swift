@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+public import MeshJournal
 package import MeshRuns
 internal import MeshStore
 package import MeshWorkspaces

@@ -1,5 +1,6 @@
 package import MeshAPI
 internal import MeshCore
+package import MeshJournal
 internal import MeshRuns
 package import MeshStore
 

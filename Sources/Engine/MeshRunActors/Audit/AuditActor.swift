@@ -1,5 +1,6 @@
 package import MeshAPI
 package import MeshCore
+package import MeshJournal
 package import MeshStore
 
 /// Holds the audit log. No command removes an entry.

@@ -1,4 +1,5 @@
 internal import MeshAPI
+package import MeshJournal
 package import MeshRuns
 
 /// Decides when the calls to one endpoint, key and model may send their requests. Times are in milliseconds.

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshJournal
 internal import MeshStore
 
 extension ProviderWaits {

@@ -1,5 +1,6 @@
 internal import MeshAPI
 package import MeshCore
+package import MeshJournal
 package import MeshStore
 
 /// The root of the slot index, which lists the runs whose record has a `slot` and no `order`. It knows which pages

@@ -1,3 +1,4 @@
+internal import MeshJournal
 internal import MeshStore
 
 /// Moves a run to the `rate` and `max_concurrency` that its agent has now, although it keeps a copy of its definition.

@@ -1,3 +1,4 @@
+internal import MeshJournal
 internal import Synchronization
 
 /// The records that this node's run actors have stored last, so that the next step of a run need not decode its own.

@@ -1,5 +1,6 @@
 package import MeshAPI
 package import MeshCore
+package import MeshJournal
 package import MeshRuns
 package import MeshStore
 package import MeshWorkers

@@ -1,5 +1,6 @@
 package import MeshAPI
 package import MeshCore
+package import MeshJournal
 package import MeshRuns
 
 /// What a run actor may ask of the node that leads it. Every answer comes from memory, since a turn never waits.

@@ -1,3 +1,4 @@
+internal import MeshJournal
 internal import MeshStore
 
 extension RunClock {

@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshJournal
 internal import MeshRuns
 internal import MeshStore
 

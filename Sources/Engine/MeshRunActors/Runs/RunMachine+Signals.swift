@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshJournal
 internal import MeshRuns
 internal import MeshStore
 

@@ -1,4 +1,5 @@
 internal import MeshAPI
+package import MeshJournal
 internal import MeshRuns
 internal import MeshStore
 

@@ -1,5 +1,6 @@
 internal import MeshAPI
 package import MeshCore
+package import MeshJournal
 internal import MeshRuns
 internal import MeshStore
 internal import MeshWorkspaces

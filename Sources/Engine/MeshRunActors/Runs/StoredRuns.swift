@@ -1,5 +1,6 @@
 internal import MeshAPI
 package import MeshCore
+internal import MeshJournal
 internal import MeshMailboxes
 internal import MeshRuns
 internal import MeshStore

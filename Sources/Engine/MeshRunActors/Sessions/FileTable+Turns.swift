@@ -1,6 +1,7 @@
 internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshCore
+internal import MeshJournal
 internal import MeshStore
 internal import MeshWorkspaces
 

@@ -1,4 +1,5 @@
 package import MeshCore
+internal import MeshJournal
 internal import MeshStore
 
 // A session's entries keep their positions, since runs refer to them. What is removed leaves a gap.

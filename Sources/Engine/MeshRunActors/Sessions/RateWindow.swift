@@ -1,3 +1,5 @@
+internal import MeshJournal
+
 /// The recent starts at the gate of a `rate`. A stored format, like `JournalEntry`.
 ///
 /// A run counts from its admission until one period after its first attempt began. So runs that had to wait for a

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshJournal
 package import MeshRuns
 internal import MeshStore
 

@@ -1,4 +1,5 @@
 internal import MeshCore
+package import MeshJournal
 package import MeshStore
 
 extension ActorTurn {

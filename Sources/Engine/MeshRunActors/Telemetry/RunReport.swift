@@ -1,3 +1,4 @@
+package import MeshJournal
 package import MeshRuns
 
 /// What a run actor tells its node's telemetry, in a notice.

@@ -1,4 +1,5 @@
 package import MeshAPI
+package import MeshJournal
 package import MeshRuns
 
 /// A span that has ended. Its names follow the OpenTelemetry conventions for generative AI.

@@ -2,6 +2,7 @@ internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
+package import MeshJournal
 internal import MeshRuns
 
 /// Which usage to sum, and how to group it.

@@ -1,7 +1,7 @@
 public import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshKnowledge
 internal import MeshStore
 

@@ -2,6 +2,7 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshKnowledge
 internal import MeshRuns
 internal import MeshStore

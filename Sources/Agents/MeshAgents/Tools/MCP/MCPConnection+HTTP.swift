@@ -1,7 +1,7 @@
 internal import AsyncHTTPClient
 internal import FoundationEssentials
 internal import MeshAPI
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshModels
 internal import MeshRuns
 internal import MeshSandbox

@@ -1,5 +1,5 @@
 internal import MeshAPI
-internal import MeshEngine
+internal import MeshJournal
 internal import MeshRuns
 
 /// Decides whether and when a request to an MCP server is sent again after a temporary failure.

@@ -1,3 +1,4 @@
+public import MeshJournal
 internal import MeshRuns
 internal import MeshWorkers
 
