@@ -110,18 +110,21 @@ async def test_harmless_conversions_and_the_fields_of_an_output_stay(mesh: Agent
     ]
 
 
-@pytest.mark.parametrize(
-    ("value", "returns", "problem"),
-    [(Dog(name="Rex"), Animal, "/tricks: this field of Dog"), (Renamed(size=2), Renamed, "/Size: it would come back")],
-)
-async def test_an_annotation_must_restore_a_result(mesh: AgentMesh, value: Any, returns: Any, problem: str) -> None:
+async def test_an_annotation_must_restore_a_result(mesh: AgentMesh) -> None:
     @mesh.agent
-    async def result(ctx: Context) -> None:
-        await ctx.step("load", lambda: value, returns=returns)
+    async def subclass(ctx: Context) -> None:
+        await ctx.step("load", lambda: Dog(name="Rex"), returns=Animal)
 
-    async with FakeNode(mesh):
-        with pytest.raises(InvalidOutput, match=f"{problem}.*keep_types=True"):
-            await mesh.call(result)
+    @mesh.agent
+    async def renamed(ctx: Context) -> int:
+        result = await ctx.step("load", lambda: Renamed(size=2), returns=Renamed)
+        await ctx.sleep(60)
+        return result.size
+
+    async with FakeNode(mesh, park_after=0):
+        with pytest.raises(InvalidOutput, match=r"/tricks: this field of Dog.*keep_types=True"):
+            await mesh.call(subclass)
+        assert await mesh.call(renamed) == 2
 
 
 @pytest.mark.parametrize("value", [Login(Token=SECRET), Score(math.nan)])

@@ -157,7 +157,7 @@ def test_the_contract_has_what_the_signatures_say(mesh: AgentMesh) -> None:
     assert (contract["watchable"], list(contract["state_schema"]["properties"])) == (True, ["count"])
     assert (add["name"], add["description"], add["output_schema"]["title"]) == ("add", "Adds a line.", "Line")
     assert add["input_schema"]["required"] == ["line"]
-    assert add["input_schema"]["properties"]["json"]["exclusiveMinimum"] == 0
+    assert add["input_schema"]["x-declared"]["properties"]["json"]["exclusiveMinimum"] == 0
 
 
 async def test_state_keeps_its_types_and_is_written_only_after_a_change() -> None:
@@ -331,17 +331,11 @@ async def test_stored_data_that_does_not_fit_names_both_fixes() -> None:
     assert "stored" not in (await error_of(lambda self: setattr(self.state, "balance", 1.5)))["message"]
 
 
-async def test_changing_the_state_of_a_newer_version_is_logged_once(caplog: pytest.LogCaptureFixture) -> None:
-    await Turns(Account, {"balance": 1, "$version": "1"}, ["2"], version="1").call("credit", amount=1)
-    turns = Turns(Account, {"balance": 1, "$version": "2"}, ["2"], version="1")
-    await turns.call("credit", amount=0)
-    assert caplog.text == ""
-    assert [(await turns.call("credit", amount=1))["reply"] for _ in range(2)] == [2, 3]
-    assert caplog.text.count("Account has changed a state that its newer version 2 has stored") == 1
-
-
-async def test_a_dataclass_loses_nothing_in_silence(caplog: pytest.LogCaptureFixture) -> None:
-    assert "no field 'itmes'" in (await error_of(lambda self: setattr(self.state, "itmes", 1), Loose))["message"]
+async def test_a_dataclass_loses_nothing_in_silence() -> None:
+    assert (
+        "/itmes: this attribute would be lost"
+        in (await error_of(lambda self: setattr(self.state, "itmes", 1), Loose))["message"]
+    )
     assert "masked" in (await error_of(lambda self: setattr(self.state, "secret", SecretStr("x")), Loose))["message"]
 
     class Store(Actor[Loose]):
@@ -349,8 +343,7 @@ async def test_a_dataclass_loses_nothing_in_silence(caplog: pytest.LogCaptureFix
         async def put(self) -> None:
             self.state.items[7] = 1
 
-    await Turns(Store).call("put")
-    assert "the state 'items' will not read back as it was written: a key of the type int" in caplog.text
+    assert "/items: as a key, an int would come back as a str" in (await Turns(Store).call("put"))["error"]["message"]
 
 
 async def test_a_failed_turn_leaves_the_state_in_memory_as_it_was() -> None:
@@ -407,7 +400,7 @@ async def test_migrate_runs_once_and_a_rollback_keeps_the_newer_keys() -> None:
     assert seen == [({"euros": 3, "note": "x"}, None)] * 2
 
     newer = {"cents": 1, "owner": {"name": "Ann", "city": "Ulm"}, "level": 4, "$version": "3"}
-    turns = Turns(Second, newer, ["3"], version="2")
+    turns = Turns(Second, newer, ["3"], ["3"], version="2")
     await turns.call("add", cents=100)
     assert (turns.state, len(seen)) == ({**newer, "cents": 3}, 2)
 
@@ -422,7 +415,7 @@ async def test_data_that_does_not_fit_after_a_rollback_names_the_version_that_ha
         async def total(self) -> int:
             return self.state.cents
 
-    failed = await Turns(Second, {"cents": "many", "$version": "3"}, ["3"], version="2").call("total")
+    failed = await Turns(Second, {"cents": "many", "$version": "3"}, ["3"], ["3"], version="2").call("total")
     assert "the data that the newer version 3 has stored does not fit" in failed["error"]["message"]
     assert "deploy that version again" in failed["error"]["message"]
 
@@ -445,7 +438,7 @@ async def test_an_unchanged_field_keeps_what_other_code_has_stored_in_it_and_gai
     assert ((await turns.call("serial"))["reply"], turns.state) == (str(uuid.UUID(int=1)), stored)
     turns = Turns(Cart, {"items": [{"name": "tea"}]})
     serial = (await turns.call("serial"))["reply"]
-    assert turns.state == {"items": [{"name": "tea", "serial": serial}]}
+    assert turns.state["items"] == [{"name": "tea", "serial": serial}]
 
 
 async def test_an_error_of_migrate_is_a_fault_and_that_of_a_callback_a_refusal() -> None:
@@ -477,20 +470,22 @@ async def test_on_receive_shares_the_state_with_the_methods() -> None:
     assert "both self.state and ctx.state" in (await turns.turn(13))["error"]["message"]
 
 
-async def test_a_class_without_methods_loses_nothing_in_silence(caplog: pytest.LogCaptureFixture) -> None:
+async def test_a_class_without_methods_loses_nothing_in_silence() -> None:
     values = {"stock": {"tea": [{7: 1}]}, "pair": (1, 2), "tags": {"a"}, "day": date(2026, 1, 2), "plain": {"a": [1.0]}}
 
     class Store:
         async def on_receive(self, key: str, ctx: ActorContext) -> None:
+            if key == "count":
+                ctx.state.count = 1
             ctx.state[key] = values[key]
-            ctx.state.count = 1
 
     turns = Turns(Store)
-    for key in values:
-        assert "error" not in await turns.turn(key)
-        assert (f"the state '{key}' will not read back" in caplog.text) == (key != "plain")
-    assert "a key of the type int becomes a string at /*/*" in caplog.text
-    assert caplog.text.count("ctx.state.count is an attribute, which is not stored") == 1
+    for key in ("stock", "pair", "tags", "day"):
+        assert f"the state '{key}' cannot be stored as JSON" in (await turns.turn(key))["error"]["message"]
+        turns = Turns(Store)
+    assert "write ctx.state['count']" in (await turns.turn("count"))["error"]["message"]
+    assert "error" not in await turns.turn("plain")
+    assert turns.state == {"plain": {"a": [1.0]}}
     assert "error" not in await turns.turn("text", "reply")
     for kind in ("failure", "timer"):
         assert f"has no method on_{kind}" in (await turns.turn("text", kind))["error"]["message"]

@@ -49,13 +49,14 @@ class Turns:
     """The event loop does not keep the task of an idle activation alive."""
     is_draining = False
 
-    def __init__(self, cls: type, state: Frame | None = None, newer: Any = (), **options: Any):
+    def __init__(self, cls: type, state: Frame | None = None, newer: Any = (), compatible: Any = (), **options: Any):
         (mesh := AgentMesh()).actor("/accounts/{user}", name="actor", **options)(cls)
         self.state, self.ended = dict(state or {}), asyncio.Event()
         self.frames: asyncio.Queue[Frame] = asyncio.Queue()
         self._first = {"state": dict(self.state)}
         self._all.append(self)
         frame, connection = {"id": 1, "path": "/accounts/ann", "newer_versions": list(newer)}, self
+        frame["compatible_versions"] = list(compatible)
         self.activation = _activation.Activation(connection, frame, mesh._actors["actor"], lambda _: self.ended.set())  # type: ignore[arg-type]
 
     def send(self, frame: Frame) -> None:
@@ -77,7 +78,7 @@ class Turns:
         frame = await self.frames.get()
         self.state |= frame.get("set", {})
         for key in frame.get("delete", ()):
-            del self.state[key]
+            self.state.pop(key, None)
         answer: Frame = frame["answer"]
         return answer
 

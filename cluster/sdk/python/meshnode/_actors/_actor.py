@@ -10,6 +10,7 @@ from ._awaited import watched
 from ._calls import naming_actor
 from ._class import ActorClass, ActorRef
 from ._context import ActorContext
+from ._turn import refuse_after_turn
 
 if TYPE_CHECKING:
     import typing_extensions
@@ -39,7 +40,8 @@ class Actor(Generic[S]):
     A `MeshError` that a method raises is a refusal, which is final. Any other exception is a fault, which is retried.
 
     A class with a `version` may define `migrate(self, state: dict, from_version: str | None) -> dict`. It converts the
-    stored keys of an earlier version in the first turn on the new code. It does not run again after a rollback.
+    stored keys of an earlier version in the first turn on the new code. Older code then leaves that actor's messages
+    waiting, unless the new class has `safe_rollback=True`.
 
     A caller of an actor that another program serves declares the class without registering it, as
     `class Account(Actor[Wallet], path="/accounts/{user}")`, with methods that only raise `NotImplementedError`.
@@ -80,7 +82,7 @@ class Actor(Generic[S]):
     @property
     def state(self) -> S:
         """The state as the last successful turn left it: `self.state.balance += 5`. Assigning replaces all of it."""
-        state: S = _of_turn(self, "_actor_state", "state")
+        state: S = _of_turn(self, "_actor_state", "self.state")
         return state
 
     @state.setter
@@ -91,13 +93,13 @@ class Actor(Generic[S]):
             raise TypeError(f"{name} has no state; declare it as `class {name}(Actor[Model])`")
         if not isinstance(state, typing.get_origin(kind) or kind):
             raise TypeError(f"the state of {type(self).__name__} is a {kind.__name__}, not {state!r:.80}")
-        _of_turn(self, "_actor_state", "state")
+        _of_turn(self, "_actor_state", "self.state")
         self._actor_state = state
 
     @property
     def ctx(self) -> ActorContext:
         """The current turn: `self.ctx.send(Account.at(to).credit(5))`."""
-        context: ActorContext = _of_turn(self, "_actor_context", "ctx")
+        context: ActorContext = _of_turn(self, "_actor_context", "self.ctx")
         return context
 
     if not TYPE_CHECKING:  # Type checkers would accept every attribute.
@@ -113,11 +115,12 @@ class Actor(Generic[S]):
 
 def _of_turn(actor: Actor[Any], attribute: str, name: str) -> Any:
     """It passes by `Actor.__getattribute__`, which is slow."""
+    refuse_after_turn(name)
     try:
         return object.__getattribute__(actor, attribute)
     except AttributeError:
         raise RuntimeError(
-            f"self.{name} exists only in a turn; use on_started instead of __init__, "
+            f"{name} exists only in a turn; use on_started instead of __init__, "
             f"and {type(actor).__name__}.at(...) instead of {type(actor).__name__}()"
         ) from None
 

@@ -10,15 +10,21 @@ import warnings
 from collections.abc import Iterator, Mapping
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Generic, Literal, Protocol, TypeVar, overload
 
-from .._errors import InvalidOutput
+from .._errors import InvalidInput, InvalidOutput
 from .._values import _json
+from .._values._exact import is_plain
+from .._values._losses import Loss
+from .._values._notes import Note, note_of, with_note
 from ._limits import check_path
 
 R = TypeVar("R")
 Reply = TypeVar("Reply", covariant=True)
 FEATURE = "actor_methods"
+ReplyForm = Literal["checked", "noted"]
+"""A caller that will rebuild the reply's type has the worker check it. A `noted` reply may also come with its note."""
+REPLY_NOTE = "$exact"
 METHOD_NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]{0,63}")
 _USES = "give it to mesh.ask or mesh.tell, in a run to ctx.call or ctx.tell, or in an actor to self.ctx.send"
 
@@ -54,7 +60,10 @@ class ActorCall(Generic[Reply]):
         self.method = method
         self.args: dict[str, Any] = _json.decode(_json.encode_input(dict(args or {}), f"the call of {method}"))
         """The arguments by name, as JSON data."""
-        self._adapter = _json.adapter_for(returns)
+        self._note: Note = note_of(dict(args or {}))
+        self._loss: Loss | None = None
+        """What the arguments would lose. A run refuses them only if its journal does not have the call."""
+        self._adapter, self._returns = _json.adapter_for(returns), returns
         self._is_internal = False
         """The method has no `@method`, so only a timer or a callback can call it."""
         self._place, self._is_used = _caller(), False
@@ -86,11 +95,26 @@ class ActorCall(Generic[Reply]):
         file, line = self._place
         return TypeError(f"the call of {self.method} on {self.path} at {file}:{line} {problem}; {_USES}")
 
-    def _body(self) -> dict[str, Any]:
-        return {"$method": self.method, "args": self.args}
+    def _exact(self, reply: ReplyForm | None = None) -> dict[str, Any]:
+        """The member `exact` of the message, if it needs one."""
+        exact: dict[str, Any] = {"args": self._note} if self._note else {}
+        if reply is not None and not is_plain(self._returns):
+            exact["reply"] = reply
+        return {"exact": exact} if exact else {}
+
+    def _body(self, reply: ReplyForm | None = None) -> dict[str, Any]:
+        self._refuse_loss()
+        return {"$method": self.method, "args": self.args, **self._exact(reply)}
+
+    def _refuse_loss(self) -> None:
+        _json.refuse(self._loss, f"the call of {self.method}", InvalidInput)
 
     def _reply(self, value: Any) -> Any:
-        return _json.convert(value, self._adapter, f"the reply of {self.method} on {self.path}", InvalidOutput)
+        note = None
+        if isinstance(value, dict) and value.keys() == {REPLY_NOTE, "value"}:
+            note, value = value[REPLY_NOTE], value["value"]
+        what = f"the reply of {self.method} on {self.path}"
+        return with_note(_json.convert(value, self._adapter, what, InvalidOutput), note)
 
 
 def take_call(given: object, what: str, *, may_be_internal: bool = False) -> ActorCall[Any]:

@@ -11,9 +11,10 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 from urllib.parse import quote
 
+from .._errors import MeshError
 from ._limits import check_path
 from ._methods import BoundMethod, Method, Signature
-from ._model import StateModel
+from ._model import RESERVED, VERSION, StateModel
 
 HOOKS = ("on_receive", "on_timer", "on_reply", "on_failure", "on_started", "on_stopped", "on_restart")
 _RESERVED = ("at", "me", "state", "ctx")
@@ -24,6 +25,8 @@ class ActorClass:
 
     def __init__(self, cls: type, state_type: Any, pattern: str | None, names: Mapping[str, Any]) -> None:
         self.cls, self.state_type, self.pattern = cls, state_type, pattern
+        self.version: str | None = None
+        """The one that it was registered with."""
         self._names = {**names, cls.__name__: cls}
         self._members = {name: each for base in reversed(cls.__mro__) for name, each in vars(base).items()}
         self._signatures: dict[str, Signature] = {}
@@ -34,6 +37,17 @@ class ActorClass:
     @functools.cached_property
     def model(self) -> StateModel:
         return StateModel(self.state_type, self.cls.__name__)
+
+    def read(self, stored: Mapping[str, Any], path: str) -> Any:
+        """The state for an observer, who cannot migrate it. Without the key `VERSION`, its version is unknown."""
+        keys, own = stored.keys() - set(RESERVED), self.model.keys.keys()
+        is_misread = bool(keys - own and own - keys) or (VERSION in stored and hasattr(self.cls, "migrate"))
+        if keys and self.version not in (None, stored.get(VERSION)) and is_misread:
+            other = f"version {stored[VERSION]}" if stored.get(VERSION) else "another version"
+            message = f"{path} has the state of {other}, and {self.cls.__name__} has version {self.version}"
+            hint = "call any of its methods, which migrates it, or watch its path for the stored keys"
+            raise MeshError("unmigrated_state", message, hint=hint)
+        return self.model.load(stored)
 
     def signature(self, name: object) -> Signature | None:
         """That of a function of the class, with or without a mark. It is read on demand, for forward references."""

@@ -4,19 +4,21 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Awaitable
-from datetime import datetime
+from datetime import datetime, timedelta, timezone
 from typing import Any, Literal
 
 from .._derived_keys import digest
-from .._errors import MeshError, from_actor
+from .._errors import InvalidInput, MeshError, from_actor
 from .._values import _json
 from .._values._durations import Seconds, milliseconds
-from .._values._targets import Target, agent_name
+from .._values._exact import run_input
+from .._values._targets import Target, agent_name, input_type
 from ._calls import ActorCall, naming_actor, take_call, take_message
 from ._limits import check_callback, check_message, check_recipient, check_start, check_timer
 from ._methods import BoundMethod
 from ._reads import write_in_read
 from ._state import State
+from ._turn import refuse_after_turn
 
 AnyCall = ActorCall[Any] | Awaitable[Any]
 """Type checkers see `self.me.remind()` as the coroutine that `self.remind()` is."""
@@ -36,10 +38,10 @@ class ActorContext:
         """The actor's own path."""
         self.params = params
         """The values of the pattern's placeholders."""
-        self.state = State()
-        """A mapping of JSON data, which is kept between turns."""
-        self.envelope: dict[str, Any] = {}
-        """The message with all its fields, such as `id`, `kind`, `sender`, `ref` and `in_reply_to`."""
+        self._state = State()
+        self._envelope: dict[str, Any] = {}
+        self._clock_offset = 0.0
+        """The seconds by which the clock of a `FakeNode` is ahead."""
         self.outbox: list[dict[str, Any]] = []
         self.timers: list[dict[str, Any]] = []
         self._starts: list[dict[str, Any]] | None = None
@@ -48,6 +50,25 @@ class ActorContext:
         """The title of the turn's method, if that is read-only."""
         self.is_stopping = False
         self._has_methods = has_methods
+
+    @property
+    def state(self) -> State:
+        """A mapping of JSON data, which is kept between turns."""
+        refuse_after_turn("ctx.state")
+        return self._state
+
+    @property
+    def envelope(self) -> dict[str, Any]:
+        """The message with all its fields, such as `id`, `kind`, `sender`, `ref` and `in_reply_to`."""
+        refuse_after_turn("the context's message")
+        return self._envelope
+
+    def now(self) -> datetime:
+        """The time in UTC. Unlike `datetime.now`, it follows the clock of a `FakeNode`.
+
+        self.ctx.set_timer("remind", self.me.remind(), at=self.ctx.now() + timedelta(days=1))
+        """
+        return datetime.now(timezone.utc) + timedelta(seconds=self._clock_offset)
 
     @property
     def message_id(self) -> str:
@@ -103,7 +124,7 @@ class ActorContext:
         `on_reply` and `on_error` are calls of this actor. One of them gets the outcome in a later turn, as `ctx.reply`
         or `ctx.error`. A class without methods gives `ask` instead, and gets it at its hook `on_reply` or `on_failure`.
         """
-        self._refuse_in_read("send a message")
+        self._allow("send a message")
         callbacks = self._callbacks(on_reply, on_error)
         if isinstance(to, ActorCall | BoundMethod) or inspect.iscoroutine(to):
             call = take_message(to, body, "ctx.send")
@@ -132,12 +153,14 @@ class ActorContext:
 
         `on_reply` and `on_error` are as in `send`.
         """
-        self._refuse_in_read("start a run")
+        self._allow("start a run")
         callbacks = self._callbacks(on_reply, on_error)
         if self._starts is None:
             raise RuntimeError("only a turn can start a run; on_started, on_restart and on_stopped cannot")
         name = agent_name(agent)
-        start = given(agent=name, input=_copy(input, f"the input for '{name}'"), session=session, **callbacks)
+        data, loss = run_input(input, _copy(input, what := f"the input for '{name}'"), input_type(agent))
+        _json.refuse(loss, what, InvalidInput)
+        start = given(agent=name, input=data, session=session, **callbacks)
         check_start(start, len(self._starts) + 1)
         self._starts.append(start)
         return digest("actor-run", self.path, self._run_seed or self.message_id, str(len(self._starts) - 1))
@@ -159,7 +182,7 @@ class ActorContext:
 
         It replaces a timer of the same name. With `replace=False`, such a timer stays as it is.
         """
-        self._refuse_in_read("set a timer")
+        self._allow("set a timer")
         if isinstance(body, ActorCall | BoundMethod) or inspect.iscoroutine(body) or inspect.ismethod(body):
             body = self._own_call(body, f"the timer '{name}'")
         elif self._has_methods and isinstance(body, dict) and "$method" in body:
@@ -180,7 +203,7 @@ class ActorContext:
 
     def cancel_timer(self, name: str) -> None:
         """Removes the timer, if it is set, and also its tick if that waits in the mailbox."""
-        self._refuse_in_read("cancel a timer")
+        self._allow("cancel a timer")
         self._change_timer(name, cancel=True)
 
     def _change_timer(self, name: str, **fields: Any) -> None:
@@ -190,6 +213,7 @@ class ActorContext:
 
     def stop(self) -> None:
         """Ends the activation after this turn. The state stays, and the next message starts a new one."""
+        refuse_after_turn("ctx.stop")
         self.is_stopping = True
 
     def _callbacks(self, on_reply: object, on_error: object) -> dict[str, Any]:
@@ -205,7 +229,8 @@ class ActorContext:
         check_callback(call._body(), what)
         return call._body()
 
-    def _refuse_in_read(self, action: str) -> None:
+    def _allow(self, action: str) -> None:
+        refuse_after_turn(f"the context to {action}")
         if self._reader is not None:
             raise write_in_read(self._reader, action)
 

@@ -1,11 +1,21 @@
-"""Checks a timer's cron expression by the rules of the node's parser."""
+"""Reads a timer's cron expression by the rules of the node's parser."""
 
 from __future__ import annotations
 
+import itertools
 import re
+from datetime import datetime, time, timedelta, timezone
 from typing import NamedTuple
 
-_NICKNAMES = ("@annually", "@daily", "@hourly", "@midnight", "@monthly", "@weekly", "@yearly")
+_NICKNAMES = {
+    "@annually": "0 0 1 1 *",
+    "@daily": "0 0 * * *",
+    "@hourly": "0 * * * *",
+    "@midnight": "0 0 * * *",
+    "@monthly": "0 0 1 * *",
+    "@weekly": "0 0 * * 0",
+    "@yearly": "0 0 1 1 *",
+}
 _MONTH_DAYS = (31, 29, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31)
 _PART = re.compile(r"(?:\*|(\w+)(?:-(\w+))?)(?:/(\d+))?", re.ASCII)
 
@@ -56,14 +66,31 @@ _FIELDS = (
 
 def check_cron(text: str) -> None:
     """Raises a `ValueError` that names the wrong field."""
-    if text.startswith("@"):
-        if not (text.isascii() and text.lower() in _NICKNAMES):
-            raise ValueError(f"{text!r} is not one of {', '.join(_NICKNAMES)}")
-        return
-    parts = [part for part in text.split(" ") if part]
-    if len(parts) not in (5, 6):
-        raise ValueError(f"it needs five fields, or six with seconds, as in '30 4 * * MON-FRI', and has {len(parts)}")
-    *_, days, months, _ = (field.values(part) for field, part in zip(_FIELDS[-len(parts) :], parts, strict=True))
-    is_either_day = not parts[-3].startswith("*") and not parts[-1].startswith("*")
+    (*_, days, months, _), is_either_day = _parse(text)
     if not is_either_day and min(days) > max(_MONTH_DAYS[month - 1] for month in months):
         raise ValueError(f"{text!r} never occurs, since none of its months has such a day")
+
+
+def next_occurrence(text: str, after: float) -> float:
+    """The first later time of a valid expression, in UTC. Both are seconds since 1970."""
+    (seconds, minutes, hours, days, months, weekdays), is_either_day = _parse(text)
+    day = datetime.fromtimestamp(after, timezone.utc).date()
+    while True:
+        matches = (day.day in days, day.isoweekday() % 7 in {each % 7 for each in weekdays})
+        if day.month in months and (any if is_either_day else all)(matches):
+            midnight = datetime.combine(day, time(), timezone.utc).timestamp()
+            for hour, minute in itertools.product(sorted(hours), sorted(minutes)):
+                if (start := midnight + hour * 3600 + minute * 60) + max(seconds) > after:
+                    return min(start + second for second in seconds if start + second > after)
+        day += timedelta(days=1)
+
+
+def _parse(text: str) -> tuple[list[set[int]], bool]:
+    """The values of all six fields, and whether either the day of the month or that of the week is enough."""
+    if text.startswith("@") and not (text.isascii() and text.lower() in _NICKNAMES):
+        raise ValueError(f"{text!r} is not one of {', '.join(_NICKNAMES)}")
+    parts = [part for part in _NICKNAMES.get(text.lower(), text).split(" ") if part]
+    if len(parts) not in (5, 6):
+        raise ValueError(f"it needs five fields, or six with seconds, as in '30 4 * * MON-FRI', and has {len(parts)}")
+    values = [field.values(part) for field, part in zip(_FIELDS, ["0", *parts][-6:], strict=True)]
+    return values, not parts[-3].startswith("*") and not parts[-1].startswith("*")

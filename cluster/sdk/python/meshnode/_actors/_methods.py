@@ -11,8 +11,13 @@ from pydantic import ConfigDict, Field, PydanticUserError, TypeAdapter, create_m
 
 from .._errors import InvalidInput
 from .._values import _json
+from .._values._coercions import DECLARED, input_schema
+from .._values._exact import loss_of, takes_json
+from .._values._losses import Loss
+from .._values._notes import Note, note_of, with_note
+from .._values._parts import fingerprint
 from ._awaited import watched
-from ._calls import METHOD_NAME, ActorCall
+from ._calls import METHOD_NAME, ActorCall, current_run
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -96,6 +101,7 @@ class Signature:
         self._parameters = list(whole.parameters.values())[1:]
         self._signature = whole.replace(parameters=self._parameters)
         self._positional = [each.name for each in self._parameters if each.kind is not each.KEYWORD_ONLY]
+        self._positional_only = [each.name for each in self._parameters if each.kind is each.POSITIONAL_ONLY]
         if not METHOD_NAME.fullmatch(name):
             raise TypeError(f"the name of {self.title} must have at most 64 ASCII letters, digits and '_'")
         if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
@@ -120,6 +126,7 @@ class Signature:
             model = create_model(name, __config__=ConfigDict(extra="forbid"), **fields)
             self._arguments: TypeAdapter[Any] = TypeAdapter(model)
             self.input_schema = self._arguments.json_schema()
+            self._annotations = {each.name: resolved(each.annotation) for each in self._parameters}
             # Nobody gets the result of a timer or a callback.
             self.returns = resolved(whole.return_annotation) if self.is_marked else Any
             self.reply_adapter = _json.adapter_for(self.returns)
@@ -128,9 +135,10 @@ class Signature:
             reason = str(error).splitlines()[0]
             raise TypeError(f"{self.title} has an annotation that is not for JSON: {reason}") from error
 
-    @property
-    def contract(self) -> dict[str, Any]:
-        schemas = {"input_schema": self.input_schema, "output_schema": self._output_schema}
+    def contract(self, *, is_short: bool = False) -> dict[str, Any]:
+        """A short one leaves the whole check of the arguments to the worker."""
+        checked = {"type": "object", DECLARED: self.input_schema} if is_short else input_schema(self._arguments)
+        schemas = {"input_schema": checked, "output_schema": self._output_schema}
         mark = {"readonly": True} if self.is_readonly else {}
         return {"name": self.name, "description": self.description, **schemas, **mark}
 
@@ -143,18 +151,28 @@ class Signature:
         except TypeError as error:
             raise TypeError(f"{self.title}(): {error}") from None
 
-    def convert(self, args: Any) -> Any:
-        """The JSON arguments of a call as one model. It raises `InvalidInput`."""
-        return _json.convert(args, self._arguments, f"the call of {self.name}", InvalidInput)
+    def convert(self, args: Any, note: Note | None = None) -> dict[str, Any]:
+        """The JSON arguments of a call in their types, with the defaults. It raises `InvalidInput`."""
+        model = _json.convert(args, self._arguments, f"the call of {self.name}", InvalidInput)
+        converted: dict[str, Any] = with_note(dict(zip(self._annotations, vars(model).values(), strict=True)), note)
+        return converted
 
-    def bind(self, function: Callable[..., Any], args: Any) -> Callable[[], Any]:
+    def loss_in(self, given: Mapping[str, Any], converted: Mapping[str, Any]) -> Loss | None:
+        """What a caller's arguments have lost once the method has them."""
+        for name, value in given.items():
+            if fingerprint(value) is None and (adapter := _json.adapter_for(self._annotations[name])) is not None:
+                carry = functools.partial(_carry, adapter)
+                loss = loss_of(
+                    value, converted[name], carry, is_json=takes_json(adapter), validate=adapter.validate_python
+                )
+                if loss is not None:
+                    return loss.below(name)
+        return None
+
+    def bind(self, function: Callable[..., Any], args: Any, note: Note | None) -> Callable[[], Any]:
         """The function with the JSON arguments of a call, converted to their types. It raises `InvalidInput`."""
-        given, positional, keywords = self.convert(args), [], {}
-        for index, each in enumerate(self._parameters):
-            if each.kind is each.POSITIONAL_ONLY:
-                positional.append(getattr(given, f"field{index}"))
-            else:
-                keywords[each.name] = getattr(given, f"field{index}")
+        keywords = self.convert(args, note)
+        positional = list(map(keywords.pop, self._positional_only))
         return functools.partial(function, *positional, **keywords)
 
 
@@ -170,9 +188,16 @@ class BoundMethod:
     def with_arguments(self, args: Mapping[str, Any]) -> ActorCall[Any]:
         call: ActorCall[Any] = ActorCall(self.path, self.signature.name, args, returns=self.signature.returns)
         call._is_internal, call._is_used = not self.signature.is_marked, True
-        self.signature.convert(call.args)  # A wrong argument raises at the caller's own line.
+        # A wrong argument raises at the caller's own line.
+        call._loss = self.signature.loss_in(args, self.signature.convert(call.args, call._note))
+        if (run := current_run.get()) is None or not run.is_replayable:
+            call._refuse_loss()
         call._is_used = False
         return call
 
     def __repr__(self) -> str:
         return f"<method {self.signature.name} of {self.path}>"
+
+
+def _carry(adapter: TypeAdapter[Any], value: Any) -> Any:
+    return with_note(_json.convert(value, adapter, "the argument", InvalidInput), note_of(value))

@@ -3,109 +3,145 @@
 from __future__ import annotations
 
 import dataclasses
+import zlib
 from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import Any
 
 from pydantic import BaseModel, PydanticUserError, RootModel, TypeAdapter, ValidationError
 
 from .._errors import InvalidOutput
 from .._values import _json
-from .._values._losses import find_dropped_field, find_loss
-from ._state import warn_of_change
+from .._values._exact import loss_of
+from .._values._losses import Loss
+from .._values._notes import note_of, with_note
+from .._values._parts import SCALARS
+from ._declared import Declared, StateSchema
 
-
-class Dump(NamedTuple):
-    whole: bytes
-    fields: dict[str, bytes]
-    """The JSON of each field, by key."""
-    values: dict[str, Any]
-    """The fields as Python data, such as dates."""
+VERSION = "$version"
+NOTES = "$exact"
+"""It has `[CHECKSUM, NOTE]` by key. The checksum of the key's JSON voids the note once other code has changed that."""
+RESERVED = (VERSION, NOTES)
+_AS_STORED: dict[str, Any] = {"by_alias": True, "round_trip": True, "warnings": False}
+_FORBIDDEN = ("extra_forbidden", "unexpected_keyword_argument")
 
 
 class StateModel:
     def __init__(self, kind: Any, actor: str) -> None:
-        self._what = f"the state of {actor}"
+        self.what = f"the state of {actor}"
         self._adapter: TypeAdapter[Any] | None = None
         self.schema: dict[str, Any] | None = None
-        self.keys: tuple[str, ...] = ()
+        self.keys: dict[str, str] = {}
+        """The name of each field, by its key."""
+        self.generated: set[str] = set()
+        self.has_code = False
         if kind is None or kind is type(None):
             return
         origin = getattr(kind, "__origin__", kind)
         is_model = isinstance(origin, type) and issubclass(origin, BaseModel) and not issubclass(origin, RootModel)
         if not is_model and not dataclasses.is_dataclass(origin):
-            raise TypeError(f"{self._what} is a pydantic model or a dataclass with named fields, not {kind!r}")
+            raise TypeError(f"{self.what} is a pydantic model or a dataclass with named fields, not {kind!r}")
         try:
             self._adapter = TypeAdapter(kind)
-            self.schema = self._adapter.json_schema()
+            self.schema = self._adapter.json_schema(schema_generator=StateSchema)
         except PydanticUserError as error:
-            raise TypeError(f"{self._what} has a field that is not for JSON: {str(error).splitlines()[0]}") from error
+            raise TypeError(f"{self.what} has a field that is not for JSON: {str(error).splitlines()[0]}") from error
         if "$ref" in self.schema:  # The type is recursive.
             self.schema |= self.schema["$defs"][self.schema.pop("$ref").rpartition("/")[2]]
         self.schema.pop("additionalProperties", None)  # Another version may have stored other keys.
-        self.keys = tuple(self.schema.get("properties", ()))
+        self._declared = declared = Declared(self._adapter.core_schema, origin)
+        self.keys, self.generated, self.has_code = declared.names, declared.generated, declared.has_code
 
     def check(self) -> None:
         """Raises unless a new actor has a state, and each field reads back from the key that it is written to."""
         if self._adapter is None:
             return
         try:
-            written = self.dump(self._adapter.validate_json("{}")).fields
+            state = self._adapter.validate_json("{}")
         except ValidationError as error:
             fields = ", ".join(".".join(map(str, each["loc"])) or each["msg"] for each in error.errors())
-            raise TypeError(
-                f"{self._what} needs valid defaults, since a new actor starts with them: {fields}"
-            ) from None
-        if odd := written.keys() ^ set(self.keys):
+            raise TypeError(f"{self.what} needs valid defaults, since a new actor starts with them: {fields}") from None
+        if odd := _json.decode(self.encode(state)).keys() ^ (self.keys.keys() - set(RESERVED)):
             fix = "remove exclude=True, or give it the same alias for validation and serialization"
-            raise TypeError(f"the field '{min(odd)}' of {self._what} would not read back as it was written; {fix}")
+            raise TypeError(f"the field '{min(odd)}' of {self.what} would not read back as it was written; {fix}")
+        if problem := self._declared.problem():
+            raise TypeError(f"{self.what} cannot be stored: {problem}")
+        if loss := self.loss(state, self.carry(state)):
+            raise TypeError(f"{self.what} would not read back as it was: {loss.pointer}: {loss.cause}; {loss.fix}")
 
     def load(self, stored: Mapping[str, Any]) -> Any:
-        """An instance with the stored keys that the type knows. It raises `InvalidOutput`."""
-        return self.parse(_json.encode({key: stored[key] for key in self.keys if key in stored}))
+        """An instance with the stored keys. It raises `InvalidOutput`."""
+        fields = encode_fields({key: value for key, value in stored.items() if key not in RESERVED})
+        return self.parse(_json.join(fields), fields, stored.get(NOTES))
 
-    def parse(self, stored: bytes) -> Any:
-        return None if self._adapter is None else _json.parse(stored, self._adapter, self._what, InvalidOutput)
+    def parse(self, whole: bytes, fields: Mapping[str, bytes], notes: Any) -> Any:
+        """`whole` is the object of the `fields`."""
+        if self._adapter is None:
+            return None
+        try:
+            state = self._adapter.validate_json(whole)
+        except ValidationError as error:
+            state = _json.parse(_without_forbidden(whole, error), self._adapter, self.what, InvalidOutput)
+        for key, (checksum, note) in notes.items() if notes else ():
+            if key in self.keys and key in fields and checksum == zlib.crc32(fields[key]):
+                object.__setattr__(state, self.keys[key], with_note(getattr(state, self.keys[key]), note))
+        return state
 
     def encode(self, state: Any) -> bytes:
         """One JSON object, which may have lost a part of the state."""
         try:
             return b"{}" if self._adapter is None else self._adapter.dump_json(state, **_AS_STORED)
         except ValueError as error:
-            raise InvalidOutput(f"{self._what} cannot be serialised: {error}") from None
+            raise InvalidOutput(f"{self.what} cannot be serialised: {error}") from None
 
-    def dump(self, state: Any) -> Dump:
-        """It raises `InvalidOutput` if JSON would lose a part of the state."""
-        if self._adapter is None:
-            return Dump(b"{}", {}, {})
-        whole = self.encode(state)
-        try:
-            data = values = _json.decode(whole)
-        except ValueError as error:
-            raise InvalidOutput(f"{self._what} cannot be serialised: {error}") from None
-        if not _has_fields(state, data):
-            values = self._adapter.dump_python(state, **_AS_STORED)
-            loss = None if _json.is_equal(values, data) else find_loss(values, data)
-            _json.refuse(loss or find_dropped_field(state, data), self._what, InvalidOutput)
-        fields = encode_fields(data)
-        if _json.join(fields) != whole:  # A model may be set to write NaN, which is not JSON.
-            _json.encode_result(data, None, self._what)
-        return Dump(whole, fields, values)
+    def notes(self, state: Any, fields: Mapping[str, bytes]) -> dict[str, Any]:
+        """The value of the key `NOTES`, for a state that is stored as these fields."""
+        notes = {}
+        for key, name in self.keys.items():
+            if type(value := getattr(state, name, None)) not in SCALARS and key in fields and (note := note_of(value)):
+                notes[key] = [zlib.crc32(fields[key]), note]
+        return notes
 
-    def warn_of_changes(self, written: Dump, again: Any, keys: set[str]) -> None:
-        """Compares these fields with those of the instance that was read back. A bare `dict` restores no types."""
-        if self._adapter is not None and not _has_fields(again, written.values):
-            read = self._adapter.dump_python(again, **_AS_STORED)
-            for key in keys:
-                warn_of_change(key, written.values[key], read[key], "annotate the field with its whole type")
+    def migrated_notes(self, notes: Mapping[str, Any], state: Mapping[str, Any], data: Mapping[str, Any]) -> Any:
+        """The notes of what `migrate` has returned, whose JSON is `data`. A field keeps its note under a new key."""
+        by_checksum = {checksum: note for checksum, note in notes.values()}
+        migrated = {}
+        for key, value in state.items() if data.keys() == state.keys() else ():
+            checksum = zlib.crc32(_json.encode(data[key]))
+            own = notes[key][1] if key in notes and notes[key][0] == checksum else None
+            if note := note_of(value) or own or (None if key in notes else by_checksum.get(checksum)):
+                migrated[key] = [checksum, note]
+        return migrated
+
+    def carry(self, state: Any) -> Any:
+        """The state as the next turn would read it."""
+        fields = encode_fields(_json.decode(self.encode(state)))
+        return self.parse(_json.join(fields), fields, self.notes(state, fields))
+
+    def loss(self, state: Any, read: Any) -> Loss | None:
+        """A secret or a NaN has a clearer cause than that it differs."""
+        loss = loss_of(state, read, self.carry)
+        return loss and (self.loss_in_json(state) or loss)
+
+    def loss_in_json(self, state: Any) -> Loss | None:
+        return _json.loss_in(state, self.encode(state), self._adapter)
 
 
 def encode_fields(data: Mapping[str, Any]) -> dict[str, bytes]:
     return {key: _json.encode(value) for key, value in data.items()}
 
 
-def _has_fields(state: Any, data: Mapping[str, Any]) -> bool:
-    """A shortcut for a state of plain data, which needs no closer look."""
-    return _json.is_equal(getattr(state, "__dict__", None), data)
-
-
-_AS_STORED: dict[str, Any] = {"by_alias": True, "round_trip": True, "warnings": False}
+def _without_forbidden(whole: bytes, error: ValidationError) -> bytes:
+    """The JSON without the keys that a model forbids, since another version may have stored them."""
+    data = _json.decode(whole)
+    for *path, key in (each["loc"] for each in error.errors() if each["type"] in _FORBIDDEN):
+        owner = data
+        for step in path:
+            if isinstance(owner, list) and isinstance(step, int):
+                owner = owner[step]
+            elif isinstance(owner, dict) and (step in owner or step in owner.values()):
+                owner = owner.get(step, owner)  # A tag is a step too. What another member of a union forbids stays.
+            else:
+                owner = None
+        if isinstance(owner, dict):
+            owner.pop(key, None)
+    return _json.encode(data)

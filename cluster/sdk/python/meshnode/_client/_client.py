@@ -12,16 +12,18 @@ from typing import Any, Literal, TypeVar, overload
 from urllib.parse import quote
 
 from .. import _tracing
-from .._actors._calls import ActorCall, refuse_in_method, refuse_outside_steps, take_message
+from .._actors._calls import ActorCall, ReplyForm, refuse_in_method, refuse_outside_steps, take_message
 from .._derived_keys import key_for
-from .._errors import Conflict, InvalidOutput, InvocationMismatch, MeshError, MeshTimeout
+from .._errors import Conflict, InvalidInput, InvalidOutput, InvocationMismatch, MeshError, MeshTimeout
 from .._network._address import find_nodes
 from .._network._http import GaveUp, Response, Transport, segment
 from .._values import _json
 from .._values._contract import AgentContract, CatalogEntry
 from .._values._durations import Seconds, milliseconds
+from .._values._exact import run_input
 from .._values._input_files import Files, with_files
-from .._values._targets import Target, agent_name, output_type
+from .._values._parts import fingerprint
+from .._values._targets import Target, agent_name, input_type, output_type
 from .._values._usage import Budget, OnBusy, run_options, start_options
 from .._waiting import wait_for
 from ._documents import Documents
@@ -33,6 +35,8 @@ from ._sessions import Sessions
 
 T = TypeVar("T")
 Delivery = Literal["durable", "ephemeral"]
+Request = tuple[str, bytes]
+"""A route and a body."""
 _CONTRACT_SECONDS = 10
 _CONSUMED_KEYS_MAX = 100
 # Sending such a message again would bring back an actor that an operator has just erased.
@@ -90,13 +94,12 @@ class Client(Schedules, Sessions, Documents):
         A durable run continues if the caller times out or goes away. If it asks a person, this raises `InputRequired`.
         """
         options = run_options(session, context, budget) | start_options(labels, priority, user, on_busy, base)
-        path, body = await self._prepare(name, "call", payload, options, files)
-        with key_for(idempotency_key, path, body, durable=delivery == "durable") as key:
+        path, body, whole = await self._prepare(name, "call", payload, options, files)
+        with key_for(idempotency_key, path, whole, durable=delivery == "durable") as key:
             headers = self._run_headers(name, session, delivery, key)
             try:
-                response = await self._transport.request(
-                    "POST", path, body, headers=headers, timeout=timeout, repeatable=delivery == "durable"
-                )
+                options = {"headers": headers, "timeout": timeout, "repeatable": delivery == "durable"}
+                response = await self._post_either((path, body), (path, whole), **options)
             except MeshError as error:
                 _attribute(error, agent_name(name), headers)
                 raise
@@ -134,11 +137,11 @@ class Client(Schedules, Sessions, Documents):
         to a question. Without it, the stream waits until someone else answers.
         """
         options = run_options(session, context, budget) | start_options(labels, priority, user, on_busy, base)
-        path, body = await self._prepare(name, "stream", payload, options, files)
+        path, body, whole = await self._prepare(name, "stream", payload, options, files)
         root: list[str] = []
         contract = await self._checked_contract(agent_name(name), "stream")
         or_output = contract.kind == "Function" and not contract.streaming
-        with key_for(idempotency_key, path, body, durable=delivery == "durable") as key:
+        with key_for(idempotency_key, path, whole, durable=delivery == "durable") as key:
             headers = self._run_headers(name, session, delivery, key)
             events = self._transport.events(
                 path,
@@ -194,11 +197,11 @@ class Client(Schedules, Sessions, Documents):
             options["delay_ms"] = milliseconds(delay)
         posting = {"webhook": webhook, "webhook_secret": webhook_secret}
         options |= {field: value for field, value in posting.items() if value is not None}
-        path, body = await self._prepare(name, "send", payload, options, files)
-        with key_for(idempotency_key, path, body) as key:
+        path, body, whole = await self._prepare(name, "send", payload, options, files)
+        with key_for(idempotency_key, path, whole) as key:
             headers = {**self._run_headers(name, session, "durable", key), "Prefer": "respond-async"}
             try:
-                response = await self._transport.request("POST", path, body, headers=headers, timeout=timeout)
+                response = await self._post_either((path, body), (path, whole), headers=headers, timeout=timeout)
             except MeshError as error:
                 _attribute(error, agent_name(name), headers, goes_on=False)
                 raise
@@ -294,7 +297,8 @@ class Client(Schedules, Sessions, Documents):
         A method's refusal is raised as a `MeshError` with its own code, and a fault that has used all its attempts as
         `HandlerError`.
         """
-        reply = await self._post_message("call", path, message, timeout, delivery, idempotency_key)
+        form: ReplyForm | None = "noted" if returns is None else None
+        reply = await self._post_message("call", path, message, timeout, delivery, idempotency_key, reply_form=form)
         if isinstance(path, ActorCall) and returns is None:
             return path._reply(reply)
         return _json.convert(reply, _json.adapter_for(returns or Any), f"the reply of {path}", InvalidOutput)
@@ -322,17 +326,37 @@ class Client(Schedules, Sessions, Documents):
         payload: Any,
         options: dict[str, Any],
         files: Files,
-    ) -> tuple[str, bytes]:
+    ) -> tuple[str, bytes, bytes]:
+        """The route, the body, and the body with all fields of the input, from which an idempotency key derives."""
         refuse_in_method()
         await self._ready()
         name = agent_name(agent)
         contract = await self._checked_contract(name, verb)
         if payload is None and (contract.input_schema or {}).get("type") == "object":
             payload = {}
-        body = _json.encode_input({"input": payload, **options}, f"the input for '{name}'")
+        what = f"the input for '{name}'"
+        body = _json.encode_input({"input": payload, **options}, what)
+        shorter: dict[str, Any] = {}
+        if fingerprint(payload) is None:
+            data = _json.decode(body)["input"]
+            form, loss = run_input(payload, data, self._input_type(agent))
+            _json.refuse(loss, what, InvalidInput)
+            shorter = {} if form == data else {"input": form}
         if files:
             body = await asyncio.to_thread(with_files, body, files)
-        return f"/v1/agents/{segment(name)}/run", body
+        return f"/v1/agents/{segment(name)}/run", _json.encode(_json.decode(body) | shorter) if shorter else body, body
+
+    def _input_type(self, agent: Target) -> Any:
+        return input_type(agent)
+
+    async def _post_either(self, exact: Request, plain: Request, **options: Any) -> Response:
+        """Posts the exact form of a request. Its idempotency key may already belong to the plain form."""
+        try:
+            return await self._transport.request("POST", *exact, **options)
+        except Conflict as error:
+            if exact == plain or error._accepted == "yes" or "idempotency key" not in error.message.lower():
+                raise
+        return await self._transport.request("POST", *plain, **options)
 
     def _run_headers(self, agent: Target, session: str | None, delivery: Delivery, key: str | None) -> dict[str, str]:
         return _headers(delivery, key, self._key_prefixes.of(agent_name(agent), session))
@@ -365,12 +389,14 @@ class Client(Schedules, Sessions, Documents):
         delivery: Delivery,
         given: str | None,
         delay: str = "",
+        reply_form: ReplyForm | None = None,
     ) -> Any:
-        query = ""
+        query, noted = "", {}
         if not isinstance(path, str):
             what, instead = ("mesh.ask", "ctx.call") if verb == "call" else ("mesh.tell", "ctx.tell")
             call = take_message(path, message, what)
             refuse_outside_steps(call, what, instead)
+            noted = call._body(reply_form)
             path, message, query = call.path, call.args, f"?method={call.method}"
         refuse_in_method()
         _check_delivery(delivery, given)  # Reports a mistake also without a node.
@@ -379,6 +405,7 @@ class Client(Schedules, Sessions, Documents):
         await self._ready()
         route = f"/v1/{verb}{quote(path, safe='/%')}{query}"
         body = _json.encode_input(message, f"the message to {path}")
+        exact = (route.removesuffix(query), _json.encode(noted)) if "exact" in noted else (route, body)
         began, left = time.monotonic(), timeout
         for consumed in itertools.count():
             with key_for(given, route, body, delay=delay, durable=delivery == "durable") as key:
@@ -386,7 +413,7 @@ class Client(Schedules, Sessions, Documents):
                 if verb == "call":
                     headers["Meshnode-Deadline-Ms"] = str(max(1, milliseconds(left)))
                 try:
-                    return await self._send_message(route, body, headers, left)
+                    return await self._send_message(exact, (route, body), headers, left)
                 except Conflict as error:
                     # An earlier execution has sent this message, and it has ended without an effect.
                     is_consumed = key != given and error._accepted == "yes" and _ERASED not in error.message
@@ -394,11 +421,11 @@ class Client(Schedules, Sessions, Documents):
                     if not is_consumed or error._is_refusal or left <= 0 or consumed == _CONSUMED_KEYS_MAX:
                         raise
 
-    async def _send_message(self, route: str, body: bytes, headers: dict[str, str], timeout: float) -> Any:
+    async def _send_message(self, exact: Request, plain: Request, headers: dict[str, str], timeout: float) -> Any:
         key = headers.get("Idempotency-Key")
         try:
-            response = await self._transport.request(
-                "POST", route, body, headers=headers, timeout=timeout, repeatable=key is not None
+            response = await self._post_either(
+                exact, plain, headers=headers, timeout=timeout, repeatable=key is not None
             )
         except GaveUp as error:
             if key is not None:

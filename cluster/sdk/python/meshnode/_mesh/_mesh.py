@@ -158,6 +158,7 @@ class AgentMesh(Host):
             is_typed = self._types_outputs and self.keep_types
             with contextlib.suppress(AttributeError):  # A bound method takes no attributes.
                 function.agent_name = handler.name  # type: ignore[attr-defined]
+                function.agent_input = handler.input_type  # type: ignore[attr-defined]
                 function.agent_output = output  # type: ignore[attr-defined]
                 function.agent_returns = output if is_typed else None  # type: ignore[attr-defined]
             return function
@@ -177,6 +178,7 @@ class AgentMesh(Host):
         timeout: Seconds | None = None,
         retry: Retry | int | None = None,
         watchable: bool = False,
+        safe_rollback: bool = False,
     ) -> Callable[[C], C]:
         """Registers a class as a virtual actor. Each path that matches has an instance, a mailbox and a state.
 
@@ -191,13 +193,14 @@ class AgentMesh(Host):
         `timeout` limits a turn, and `retry` says how often a fault is tried. For an `Actor` they are by default 30 s,
         and 10 attempts in about 10 minutes. Other classes have neither by default.
         Actors move to the workers of the newest `version`. With `watchable`, every caller may also `watch` an actor.
+        With `safe_rollback`, the version before this one may go on with a state that this one has migrated.
         """
         if not isinstance(path, str):
             raise TypeError('an actor needs a path: @mesh.actor("/carts/{user}")')
         names = dict(sys._getframe(1).f_locals)
 
         def register(cls: C) -> C:
-            options = ActorOptions(version, timeout, retry, watchable)
+            options = ActorOptions(version, timeout, retry, watchable, safe_rollback)
             definition = ActorDefinition(cls, path, name, stop, restarts, middleware, mailbox_limit, names, options)
             self._register(self._actors, definition.name, definition)
             return cls
@@ -215,6 +218,7 @@ class AgentMesh(Host):
                 print(wallet.balance)
 
         For a path, it yields the stored keys. It needs an admin, or an actor with `watchable=True`.
+        A state that the class has yet to migrate raises a `MeshError` with the code `unmigrated_state`.
         """
         await self._ready()
         async with contextlib.aclosing(watch_state(self._transport, actor)) as states:
@@ -407,6 +411,10 @@ class AgentMesh(Host):
         if not task.cancelled() and (error := task.exception()) and self._failure and not self._failure.done():
             log.error("the worker has stopped: %s", error)
             self._failure.set_result(error)
+
+    def _input_type(self, agent: Target) -> Any:
+        handler = self._agents.get(agent) if isinstance(agent, str) else None
+        return super()._input_type(agent) if handler is None else handler.input_type
 
     async def _ready(self) -> None:
         if self._is_attached:

@@ -27,7 +27,7 @@ class ActorMethods(CurrentRun):
             if milliseconds(delay) > SLEEP_MS_MAX:
                 raise ValueError(f"a delay lasts at most 365 days, not {delay!r}")
             fields["delay_ms"] = milliseconds(delay)
-        return self._watch("tell", self._post(fields, lambda _: None))
+        return self._watch("tell", self._post(actor, fields, lambda _: None))
 
     def _call_actor(
         self, actor: Any, message: Any = None, *, timeout: Seconds | None = None, returns: Any = None, **others: Any
@@ -36,14 +36,23 @@ class ActorMethods(CurrentRun):
         for name in (name for name, value in others.items() if value is not None):
             raise TypeError(f"ctx.call takes `{name}` only for an agent, and {fields['path']} is an actor")
         if isinstance(actor, ActorCall) and returns is None:
-            return self._watch("call", self._post(fields, actor._reply))
+            return self._watch("call", self._post(actor, fields | actor._exact("checked"), actor._reply))
         adapter, what = _json.adapter_for(returns or Any), f"the reply of {fields['path']}"
         convert = functools.partial(_json.convert, adapter=adapter, what=what, failure=InvalidOutput)
-        return self._watch("call", self._post(fields, convert))
+        return self._watch("call", self._post(actor, fields, convert))
 
-    def _post(self, fields: dict[str, Any], convert: Callable[[Any], Any]) -> Pending[Any]:
+    def _post(self, actor: object, fields: dict[str, Any], convert: Callable[[Any], Any]) -> Pending[Any]:
         scope = self._scope()
-        return self._wait("actor", scope.key(fields["name"]), fields, convert, scope.steps())
+        key, steps = scope.key(fields["name"]), scope.steps()
+        if not isinstance(actor, ActorCall) or actor._loss is None:
+            return self._wait("actor", key, fields, convert, steps)
+
+        async def unless_new() -> Any:
+            if not await self._execution.has_begun(key):
+                actor._refuse_loss()
+            return await self._wait("actor", key, fields, convert, steps)
+
+        return unless_new()
 
 
 def is_actor(target: object) -> bool:
@@ -61,4 +70,4 @@ def _fields(actor: object, message: Any, what: str) -> dict[str, Any]:
         body = _json.decode(_json.encode_input(message, f"the message to {actor}"))
         return {"name": "actor", "path": check_path(actor), "args": body}
     call = take_message(actor, message, what)
-    return {"name": call.method, "path": call.path, "method": call.method, "args": call.args}
+    return {"name": call.method, "path": call.path, "method": call.method, "args": call.args, **call._exact()}

@@ -9,8 +9,9 @@ from typing import Any, TypeVar
 from .._errors import InvalidInput, InvalidOutput
 from .._values import _json
 from .._values._durations import Seconds, milliseconds
+from .._values._exact import run_input
 from .._values._losses import Loss
-from .._values._targets import Target, agent_name
+from .._values._targets import Target, agent_name, input_type
 from .._values._usage import Budget, run_options
 from ._awaits import Call, Stream
 from ._branches import Start, run_branches
@@ -121,7 +122,10 @@ class ChildMethods(CurrentRun):
         fields = {"agent": name, "input": input, **run_options(session, context, budget), **timeout_field(timeout)}
         encoded = _json.encode_lossy(fields, f"the input for '{name}'", InvalidInput)
         # A copy, since the caller may change the input before it awaits the call.
-        return self._scope().key(name), _json.decode(encoded), _json.loss_in(fields, encoded)
+        copied, loss = _json.decode(encoded), _json.loss_in(fields, encoded)
+        # The whole JSON of the input is in the step's digest.
+        loss = loss or run_input(input, copied["input"], input_type(agent), keeps_form=True)[1]
+        return self._scope().key(name), copied, loss
 
     async def _call(self, key: str, fields: dict[str, Any], loss: Loss | None, convert: Callable[[Any], T]) -> T:
         # A journal may have a child with such an input, and its parent must be able to continue.

@@ -66,6 +66,7 @@ class ExecutedAgent(Protocol):
     has_text_chunks: bool
     streaming: bool
     function: Callable[..., Any]
+    input_type: Any
 
     def parse_input(self, value: Any) -> Any: ...
 

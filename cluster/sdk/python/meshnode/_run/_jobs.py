@@ -15,6 +15,7 @@ from types import FrameType
 from typing import Any
 
 from .. import _patches
+from .._actors._turn import current_turn, in_turn
 from .._state._intercept import within
 from .._threads import block, current_observer, observed, setting
 from ._scope import Scope, current_scope
@@ -43,10 +44,11 @@ def follow_jobs() -> None:
 def _following_submit(submit: Callable[..., Future[Any]]) -> Callable[..., Future[Any]]:
     @functools.wraps(submit)
     def submit_job(pool: ThreadPoolExecutor, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
-        scope = current_scope.get()
         # The jobs of an InterpreterPoolExecutor are pickled, and have no context.
-        if scope is None or current_observer.get() is None or type(pool).__module__ == "concurrent.futures.interpreter":
+        if type(pool).__module__ == "concurrent.futures.interpreter":
             return submit(pool, function, *args, **kwargs)
+        if (scope := current_scope.get()) is None or current_observer.get() is None:
+            return submit(pool, in_turn(function), *args, **kwargs)
         call, origin = functools.partial(function, *args, **kwargs), _origin(sys._getframe())
         # These only continue a task or a graph's node, which has keys of its own.
         is_awaited = origin in ("meshnode", "langgraph") or (origin != scope.package and asyncio._get_running_loop())
@@ -66,6 +68,8 @@ def _following_start(start: Callable[[Any], None]) -> Callable[[Any], None]:
         if scope is not None and observer is not None and _origin(sys._getframe()) not in _POOLS:
             target = functools.partial(getattr(thread, "_target", None) or thread.run, *getattr(thread, "_args", ()))
             thread.run = functools.partial(_run, _job(scope, target), observer, thread.run, is_pooled=False)
+        elif current_turn.get() is not None and _origin(sys._getframe()) not in _POOLS:
+            thread.run = in_turn(thread.run)
         start(thread)
 
     return start_job

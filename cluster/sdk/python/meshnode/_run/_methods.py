@@ -16,7 +16,9 @@ from .. import _threads
 from .._changes._roots import data_of_call
 from .._errors import ContinueAsNew, InvalidInput
 from .._values import _arguments, _json, _shown
+from .._values._coercions import answer_schema
 from .._values._durations import SLEEP_MS_MAX, Seconds, milliseconds
+from .._values._exact import run_input
 from ._actor_methods import ActorMethods
 from ._child_methods import ChildMethods
 from ._current_run import timeout_field
@@ -30,6 +32,8 @@ from ._step_options import run_tries
 from ._steps import note_input, result_adapter, run_step
 
 T = TypeVar("T")
+_ASK_AGAIN = "patch:meshnode.ask-again"
+"""False in a run whose journal shows that its handler got the error of an invalid answer."""
 
 
 @dataclass(frozen=True)
@@ -188,7 +192,9 @@ class Methods(ChildMethods, ActorMethods, Steps):
         """
         if self._step() is not None:
             raise RuntimeError("a step cannot continue its run; call ctx.continue_as_new in the handler")
-        data = _json.decode(_json.encode_input(input, "the input of the new run"))
+        what = "the input of the new run"
+        data, loss = run_input(input, _json.decode(_json.encode_input(input, what)), self._execution.handler.input_type)
+        _json.refuse(loss, what, InvalidInput)
         self._execution.handler.parse_input(data)
 
         async def unwind() -> NoReturn:
@@ -291,10 +297,25 @@ class Methods(ChildMethods, ActorMethods, Steps):
         if not isinstance(schema, dict):
             schema = adapter.json_schema() if adapter else {}
         fields = {"prompt": prompt, "schema": schema, **timeout_field(timeout), **rule}
+        if adapter is not None and (accepted := answer_schema(adapter)) != schema:
+            fields["accepts"] = accepted
         _json.encode_lossy(fields, "the question", InvalidInput)
 
         def answer(given: dict[str, Any]) -> T:
             value = _json.convert(given.get("input"), adapter, "the answer", InvalidInput)
             return pick(Answer(value, given.get("by"), given.get("comment"), given.get("credential")))
 
-        return self._wait("ask", self._scope().key("ask"), fields, answer)
+        return self._ask_until_valid(self._scope().key("ask"), fields, answer)
+
+    async def _ask_until_valid(self, key: str, fields: dict[str, Any], convert: Callable[[Any], T]) -> T:
+        """A node checks only a part of an annotation, so the worker asks again after an answer that fails the rest."""
+        prompt, number = fields["prompt"], 0
+        while True:
+            number += 1
+            try:
+                return await self._wait("ask", key if number == 1 else f"{key}~again{number}", fields, convert)
+            except InvalidInput as error:
+                if "errors" not in error.details or not await self._patched(_ASK_AGAIN):
+                    raise
+                reason = "; ".join(f"{each['pointer']} {each['message']}".strip() for each in error.details["errors"])
+                fields = fields | {"prompt": f"{prompt}\n\nThe last answer was invalid: {reason}"}

@@ -1,4 +1,4 @@
-"""The schema against which a node checks an agent's input. It must not refuse what pydantic would accept."""
+"""The schema against which a node checks an input. It must not refuse what pydantic would accept."""
 
 from __future__ import annotations
 
@@ -21,10 +21,16 @@ _BOOLEAN = "^(" + "|".join("".join(f"[{letter}{letter.upper()}]" for letter in w
 def input_schema(adapter: TypeAdapter[Any] | None) -> Schema:
     if adapter is None:
         return {}
-    declared, accepted = adapter.json_schema(), adapter.json_schema(schema_generator=_Accepted)
+    declared = adapter.json_schema()
+    accepted = adapter.json_schema(schema_generator=_Accepted)
     if declared.get("type") == "object":  # Tools and the command line tell an object from other input by this.
         accepted["type"] = "object"
     return declared if accepted == declared else {**accepted, DECLARED: declared}
+
+
+def answer_schema(adapter: TypeAdapter[Any]) -> Schema:
+    """The schema against which a node checks the answer to a question."""
+    return adapter.json_schema(schema_generator=_Accepted)
 
 
 class _Accepted(GenerateJsonSchema):
@@ -34,7 +40,8 @@ class _Accepted(GenerateJsonSchema):
         return self._also(super().int_schema(schema), schema, ["string", "boolean"], pattern=_INTEGER)
 
     def float_schema(self, schema: Any) -> Schema:
-        return self._also(super().float_schema(schema), schema, ["string", "boolean"], pattern=_NUMBER)
+        declared = _without(super().float_schema(schema), "multipleOf")
+        return self._also(declared, schema, ["string", "boolean"], pattern=_NUMBER)
 
     def bool_schema(self, schema: Any) -> Schema:
         rules = {"pattern": _BOOLEAN, "minimum": 0, "maximum": 1}
@@ -56,10 +63,17 @@ class _Accepted(GenerateJsonSchema):
     def str_schema(self, schema: Any) -> Schema:
         declared = super().str_schema(schema)
         if schema.get("strip_whitespace", self._config.str_strip_whitespace):
-            declared = _without(declared, "maxLength", "pattern")
+            declared = _without(declared, "maxLength")
         if schema.get("coerce_numbers_to_str", self._config.coerce_numbers_to_str):
             return self._also(declared, schema, ["number"])
         return declared
+
+    def decimal_schema(self, schema: Any) -> Schema:
+        return {"type": ["number", "string"]}
+
+    def bytes_schema(self, schema: Any) -> Schema:
+        """Its limits count bytes, and those of a schema characters."""
+        return {"type": "string"}
 
     def enum_schema(self, schema: Any) -> Schema:
         declared = super().enum_schema(schema)
@@ -81,10 +95,19 @@ class _Accepted(GenerateJsonSchema):
         return {"anyOf": declared["oneOf"]}
 
     def function_before_schema(self, schema: Any) -> Schema:
-        return {} if _is_users(schema) else super().function_before_schema(schema)
+        return {} if is_users(schema) else super().function_before_schema(schema)
 
     def function_wrap_schema(self, schema: Any) -> Schema:
-        return {} if _is_users(schema) else super().function_wrap_schema(schema)
+        return {} if is_users(schema) else super().function_wrap_schema(schema)
+
+    def function_plain_schema(self, schema: Any) -> Schema:
+        return {} if is_users(schema) else super().function_plain_schema(schema)
+
+    def default_schema(self, schema: Any) -> Schema:
+        return {} if schema.get("on_error", "raise") != "raise" else super().default_schema(schema)
+
+    def generate_inner(self, schema: Any) -> Schema:
+        return without_pattern(super().generate_inner(schema))
 
     def model_schema(self, schema: Any) -> Schema:
         declared = super().model_schema(schema)
@@ -107,7 +130,12 @@ class _Accepted(GenerateJsonSchema):
         return {"type": [declared["type"], *types], "if": {"type": types, **rules}, "else": declared}
 
 
-def _is_users(schema: Any) -> bool:
+def without_pattern(schema: Schema) -> Schema:
+    """A node would match it by other rules than pydantic, and without its flags."""
+    return _without(schema, "pattern") if "pattern" in schema else schema
+
+
+def is_users(schema: Any) -> bool:
     """Pydantic builds some of its own types from validators, and describes those well."""
     module = getattr(schema["function"]["function"], "__module__", None) or ""
     return module.partition(".")[0] != "pydantic"

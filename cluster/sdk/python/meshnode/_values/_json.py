@@ -31,9 +31,14 @@ def join(members: Mapping[str, bytes]) -> bytes:
     """The JSON of an object whose values are already encoded. It copies each value only once."""
     parts = [b"{"]
     for key, data in members.items():
-        parts += to_json(key), b":", data, b","
+        parts += _member_start(key), data, b","
     parts[-1] = b"}" if members else b"{}"
     return b"".join(parts)
+
+
+@functools.lru_cache(maxsize=4096)
+def _member_start(key: str) -> bytes:
+    return to_json(key) + b":"
 
 
 def encode_input(value: Any, what: str) -> bytes:
@@ -48,7 +53,10 @@ def encode_result(value: Any, adapter: TypeAdapter[Any] | None, what: str, *, al
 
     `all_fields` is for a value that the code gets back. In an output, the contract says which fields callers see.
     """
-    value = validate(value, adapter, what)
+    return encode_valid(validate(value, adapter, what), adapter, what, all_fields=all_fields)
+
+
+def encode_valid(value: Any, adapter: TypeAdapter[Any] | None, what: str, *, all_fields: bool = False) -> bytes:
     data = encode_lossy(value, what, InvalidOutput, adapter)
     refuse(loss_in(value, data, adapter, all_fields=all_fields), what, InvalidOutput)
     return data

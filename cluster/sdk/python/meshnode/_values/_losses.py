@@ -1,4 +1,4 @@
-"""Finds the parts of a value that JSON would replace by something else."""
+"""Finds the parts of a value that JSON would replace by something else, where no annotation reads it back."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def find_dropped_field(value: Any, stored: Any) -> Loss | None:
     if isinstance(value, dict):
         return _find_in_parts(zip(stored, value.values(), stored.values(), strict=False), find_dropped_field)
     kind: type = type(value)
-    for key, (name, field) in _fields(kind).items():
+    for key, (name, field) in fields_by_key(kind).items():
         item = getattr(value, name, None)
         if key in stored:
             if type(item) not in _PLAIN and (loss := find_dropped_field(item, stored[key])):
@@ -79,23 +79,8 @@ def find_dropped_field(value: Any, stored: Any) -> Loss | None:
     return None
 
 
-def find_change(stored: Any, again: Any) -> Loss | None:
-    """Compares a value's JSON with the JSON of what was parsed from it."""
-    if stored == again or stored != stored:
-        return None
-    if isinstance(stored, dict) and isinstance(again, dict) and stored.keys() == again.keys():
-        parts: list[tuple[Any, Any, Any]] = [(key, stored[key], again[key]) for key in stored]
-    elif isinstance(stored, list) and isinstance(again, list) and len(stored) == len(again):
-        if sorted(map(repr, stored)) == sorted(map(repr, again)):  # Two dumps of a set may differ in order.
-            return None
-        parts = list(zip(range(len(stored)), stored, again, strict=True))
-    else:
-        return Loss("", "it would come back changed", "make its serializer, alias and validator agree")
-    return next((loss.below(name) for name, *pair in parts if (loss := find_change(*pair))), None)
-
-
 @functools.lru_cache(maxsize=1024)
-def _fields(kind: type) -> dict[str, tuple[str, FieldInfo]]:
+def fields_by_key(kind: type) -> dict[str, tuple[str, FieldInfo]]:
     """The names and declarations of the fields of a model or dataclass, by their keys in JSON."""
     if issubclass(kind, BaseModel):
         fields = kind.model_fields
@@ -119,10 +104,10 @@ def _stored_base(kind: type, missing: str, stored: dict[str, Any]) -> type | Non
     """The base class whose fields were stored. None if a serializer of the user's own has chosen the keys."""
     if getattr(getattr(kind, "__pydantic_decorators__", None), "model_serializers", None):
         return None
-    if getattr(_fields(kind)[missing][1], "exclude_if", None):
+    if getattr(fields_by_key(kind)[missing][1], "exclude_if", None):
         return None
     for base in kind.__mro__[1:]:
-        keys = {key for key, (_, field) in _fields(base).items() if not field.exclude}
+        keys = {key for key, (_, field) in fields_by_key(base).items() if not field.exclude}
         if missing not in keys and keys <= stored.keys() and (keys or not stored):
             return base
     return None

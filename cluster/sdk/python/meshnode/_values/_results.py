@@ -10,34 +10,31 @@ from pydantic import TypeAdapter, ValidationError
 
 from .._errors import InvalidOutput
 from . import _json
-from ._losses import Loss, find_change, find_dropped_field
+from ._exact import loss_of, takes_json
+from ._losses import Loss, find_dropped_field
+from ._notes import note_of, with_note
 from ._typed import Packer, Unpackable, Unpacker
 
-Record = str | dict[str, str]
-"""JSON text, or `{"typed": TEXT}` with the types of `_typed`."""
+Record = str | dict[str, Any]
+"""JSON text, `{"typed": TEXT}` with the types of `_typed`, or `{"json": TEXT, "note": NOTE}`."""
 OPTION = "AgentMesh(keep_types=True)"
 
 
 def record(result: Any, adapter: TypeAdapter[Any] | None, what: str, keep_types: bool) -> tuple[Record, Any]:
     """The record, and the value that a replay makes of it."""
     result = _json.validate(result, adapter, what)
-    loss = None
-    if keep_types:
-        try:
-            typed = {"typed": _json.encode_lossy(Packer().pack(result), what, InvalidOutput).decode()}
-            return typed, restore(typed, adapter, what)
-        except Unpackable as error:
-            loss = error.loss
-        except RecursionError:
-            loss = Loss("", "it contains itself, or is nested too deeply", "return the parts that you need")
+    typed = _as_typed(result, what) if keep_types else None
+    if isinstance(typed, dict):
+        return typed, restore(typed, adapter, what)
     if adapter is None:  # An annotation may describe what has no type that a replay could find.
-        _json.refuse(loss, what, InvalidOutput)
+        _json.refuse(typed, what, InvalidOutput)
     try:
-        return _as_json(result, adapter, what)
+        text, value = _as_json(result, adapter, what)
     except InvalidOutput as error:
-        if not keep_types and _has_typed_form(result):
+        if not keep_types and isinstance(_as_typed(result, what), dict):
             error.hint = f"{error.hint}; or use {OPTION}" if error.hint else f"use {OPTION}"
         raise
+    return (text, value) if adapter is None else _exactly(result, text, value, adapter, what)
 
 
 def restore(recorded: Record, adapter: TypeAdapter[Any] | None, what: str, *, has_changed: bool = False) -> Any:
@@ -47,6 +44,8 @@ def restore(recorded: Record, adapter: TypeAdapter[Any] | None, what: str, *, ha
     """
     if isinstance(recorded, str):
         return _json.parse(recorded, adapter, what, InvalidOutput)
+    if "json" in recorded:
+        return with_note(restore(recorded["json"], adapter, what), recorded["note"])
     try:
         value = (_CheckingUnpacker() if has_changed else Unpacker()).unpack(_json.decode(recorded["typed"]))
     except (LookupError, TypeError, ValueError, AttributeError) as error:
@@ -106,16 +105,31 @@ def _as_json(result: Any, adapter: TypeAdapter[Any] | None, what: str) -> tuple[
     _json.refuse(_json.loss_in(result, data, adapter, all_fields=False), what, InvalidOutput)
     value = _json.parse(data, adapter, what, InvalidOutput)
     if not _json.is_equal(value, result):
-        loss = find_dropped_field(result, stored := _json.decode(data))
-        if loss is None and adapter is not None:
-            loss = find_change(stored, _json.decode(_json.encode_lossy(value, what, InvalidOutput, adapter)))
-        _json.refuse(loss, what, InvalidOutput)
+        _json.refuse(find_dropped_field(result, _json.decode(data)), what, InvalidOutput)
     return data.decode(), value
 
 
-def _has_typed_form(result: Any) -> bool:
+def _exactly(result: Any, text: str, value: Any, adapter: TypeAdapter[Any], what: str) -> tuple[Record, Any]:
+    """The record of an annotated result whose JSON reads back as `value`. It has the types only if it needs them."""
+
+    def carry(each: Any) -> Any:
+        return with_note(_as_json(each, adapter, what)[1], note_of(each))
+
+    note = note_of(result)
+    value = with_note(value, note)
+    loss = loss_of(result, value, carry, is_json=takes_json(adapter))
+    if loss is None and not note:
+        return text, value
+    if isinstance(typed := _as_typed(result, what), dict):
+        return typed, restore(typed, adapter, what)
+    _json.refuse(loss, what, InvalidOutput)
+    return {"json": text, "note": note}, value
+
+
+def _as_typed(result: Any, what: str) -> dict[str, str] | Loss:
     try:
-        Packer().pack(result)
-    except (Unpackable, RecursionError):
-        return False
-    return True
+        return {"typed": _json.encode_lossy(Packer().pack(result), what, InvalidOutput).decode()}
+    except Unpackable as error:
+        return error.loss
+    except RecursionError:
+        return Loss("", "it contains itself, or is nested too deeply", "return the parts that you need")

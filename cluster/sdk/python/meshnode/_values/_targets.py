@@ -19,3 +19,8 @@ def agent_name(agent: Target) -> str:
 def output_type(agent: Target) -> Any:
     """The type that clients get from a function of a `Mesh`. None stands for JSON data."""
     return getattr(agent, "agent_returns", None)
+
+
+def input_type(agent: Target) -> Any:
+    """The annotation of a registered function's input. An agent's name stands for any JSON data."""
+    return getattr(agent, "agent_input", Any)

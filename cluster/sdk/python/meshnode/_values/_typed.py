@@ -189,13 +189,15 @@ def find_class(name: str | list[Any]) -> Any:
 
 def vars_of(value: Any) -> dict[str, Any]:
     """The instance's dictionary, without what its class computes again."""
-    kind, items = type(value), getattr(value, "__dict__", {}).items()
-    return {
-        name: item
-        for name, item in items
-        if name != "__orig_class__"
-        and not any(type(vars(k).get(name)) is functools.cached_property for k in kind.__mro__)
-    }
+    kind: type = type(value)
+    computed = _computed_names(kind)
+    return {name: item for name, item in getattr(value, "__dict__", {}).items() if name not in computed}
+
+
+@functools.lru_cache(maxsize=1024)
+def _computed_names(kind: type) -> set[str]:
+    members = (each for base in kind.__mro__ for each in vars(base).items())
+    return {"__orig_class__", *(name for name, member in members if type(member) is functools.cached_property)}
 
 
 def attributes_of(value: Any) -> dict[str, Any]:

@@ -8,20 +8,25 @@ import contextlib
 import functools
 import logging
 import time
+import weakref
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
 from pydantic import TypeAdapter
 
 from .. import _threads, _tracing
+from .._actors._calls import REPLY_NOTE
 from .._actors._context import ActorContext
+from .._actors._model import VERSION
 from .._actors._reads import write_in_read
 from .._actors._state import Changes
+from .._actors._turn import KeptParts, Turn, current_turn, report_late_writes
 from .._derived_keys import deriving
 from .._errors import InvalidInput, InvalidOutput, MeshError, TooLarge
 from .._network._connection import Connection, Frame
 from .._notices import warn_once
 from .._values import _exceptions, _json
+from .._values._parts import parts_of
 from .._waiting import wait_for
 from ._actor import ActorDefinition, AfterIdle, AfterMessage, OneTime
 from ._turn_errors import Refusal, is_refusal, turn_error
@@ -57,6 +62,13 @@ class Activation:
         path = frame["path"]
         self._context = ActorContext(path, definition.params(path), has_methods=definition.typed is not None)
         self._newer_versions: Sequence[str] = frame.get("newer_versions") or ()
+        self._foreign_versions = [
+            each for each in self._newer_versions if each not in frame.get("compatible_versions", ())
+        ]
+        """The newer versions whose states this code cannot use."""
+        self._is_prepared = False
+        """The stored keys need no migration, and have all defaults that vary."""
+        self._kept: KeptParts | None = None
         self._turns: list[Frame] = []
         """Those that have not begun. A node sends at most 64 ahead."""
         self._wakeup: asyncio.Future[None] | None = None
@@ -123,8 +135,16 @@ class Activation:
         is_ahead = frame.get("ahead", False)
         if not is_ahead or not (self._has_faulted or self._connection.is_draining):
             self._has_faulted, self._is_in_turn = False, True
-            with _tracing.continuing(frame["message"].get("traceparent")):
-                await self._turn(frame)
+            token = current_turn.set(turn := Turn())
+            try:
+                with _tracing.continuing(frame["message"].get("traceparent")):
+                    await self._turn(frame, turn)
+            finally:
+                turn.is_open = False
+                current_turn.reset(token)
+            state, ended = self._kept.without(turn.parts) if self._kept else turn.parts, weakref.ref(turn)
+            del turn, token
+            report_late_writes(ended, state, self._context.path)
             self._is_in_turn = False
         if self._connection.is_draining and self._definition.typed is not None:
             self._context.stop()
@@ -132,16 +152,20 @@ class Activation:
             # The answers of quick turns share a write, and other actors still get their turns.
             await self._connection.pace()
 
-    async def _turn(self, frame: Frame) -> None:
+    async def _turn(self, frame: Frame, turn: Turn) -> None:
         context, definition, typed = self._context, self._definition, self._definition.typed
-        context.envelope = envelope = frame["message"]
+        context._envelope = envelope = frame["message"]
+        context._clock_offset = frame.get("clock_offset", 0)
         if frame.get("state") is not None:
             if typed is not None and self._staged.state:  # The hooks' changes would overwrite a repair.
                 await self._retire()
-            context.state.load(frame["state"])
+            context._state.load(frame["state"])
+            self._is_prepared = False
+        if self._foreign_versions and typed and (newer := typed.newer_state(context, self._foreign_versions)):
+            return self._postpone(newer)
         if self._instance is None:
-            await self._start()
-        context.state.settle(self._staged.state, is_committed=False)
+            await self._start(turn)
+        context._state.settle(self._staged.state, is_committed=False)
         context.outbox, context.timers = list(self._staged.outbox), list(self._staged.timers)
         context._starts, context._run_seed = [], frame.get("run_seed")
         call = typed.call_in(envelope, envelope.get("body")) if typed else None
@@ -152,18 +176,22 @@ class Activation:
             # The start hooks derive no keys, since they run before only some deliveries of a message.
             with deriving((lambda: ("turn", context.path, envelope["id"], frame["try"])) if "try" in frame else None):
                 if context._reader is None:
-                    reply, migration = await self._dispatch(0, message), None
+                    reply, migration = await self._dispatch(turn, 0, message), None
                 else:
-                    reply, migration = await self._read(context._reader, message)
+                    reply, migration = await self._read(turn, context._reader, message)
             if call is None or definition.middleware:  # A method's reply is JSON data already.
                 adapter = definition.reply_adapter if is_for_on_receive else None
                 reply = _json.decode(_json.encode_result(reply, adapter, f"the reply of {context.path}"))
+            if turn.reply_note:
+                reply = {REPLY_NOTE: turn.reply_note, "value": reply}
+            self._note_parts(turn, is_checked=True)
             if migration is None:
                 self._commit(reply)
             else:
                 self._commit_read(reply, migration)
         except Exception as error:
             context._reader = None
+            self._note_parts(turn, is_checked=False)
             await self._fail(error)
             return
         finally:
@@ -172,13 +200,15 @@ class Activation:
         if isinstance(policy, OneTime) or (isinstance(policy, AfterMessage) and policy.message == message):
             context.stop()
 
-    async def _read(self, reader: str, message: Any) -> tuple[Any, Changes]:
-        """The reply of a read-only method, and the migration that has to commit before it."""
+    async def _read(self, turn: Turn, reader: str, message: Any) -> tuple[Any, Changes]:
+        """The reply of a read-only method, and the migration or the defaults that have to commit before it."""
         state, typed = self._context.state, self._definition.typed
         assert typed is not None
-        migration = self._staged.migration or await typed.migrate(self._instance, self._newer_versions)
+        migration = self._staged.migration
+        if not (migration or self._is_prepared or self._staged.state):
+            migration = await typed.prepare(self._instance, self._newer_versions)
         before = state.changes()
-        reply = await self._dispatch(0, message)
+        reply = await self._dispatch(turn, 0, message)
         with contextlib.suppress(InvalidOutput, TooLarge):  # Only a new value can be invalid.
             if state.changes() == before:
                 return reply, migration
@@ -186,19 +216,21 @@ class Activation:
 
     def _commit(self, reply: Any) -> None:
         context = self._context
-        changes = context.state.changes()
+        changes = context._state.changes()
         effects = {"send": context.outbox, "timers": context.timers, "start": context._starts}
         self._answer({"reply": reply, **{name: each for name, each in effects.items() if each}}, changes)
         self._staged = _NOTHING_STAGED
 
     def _commit_read(self, reply: Any, migration: Changes) -> None:
+        if migration and VERSION not in migration:  # A node takes changes from a read only if they name this key.
+            migration = {**migration, VERSION: self._context._state._stored.get(VERSION)}
         self._answer({"reply": reply}, migration)
         if self._staged.migration:
             self._staged = self._staged._replace(migration={})
 
     def _answer(self, answer: Frame, changes: Changes) -> None:
         context = self._context
-        frame = {"type": "answer", "id": self._id, "answer": {"id": context.envelope["id"], **answer}}
+        frame = {"type": "answer", "id": self._id, "answer": {"id": context._envelope["id"], **answer}}
         written = {key: value for key, value in changes.items() if value is not None}
         if len(written) < len(changes):
             frame["delete"] = [key for key in changes if key not in written]
@@ -208,12 +240,29 @@ class Activation:
             data = _json.limited(b'%b,"set":%b}' % (data[:-1], _json.join(written)), what)
         if not self._has_ended:
             self._connection.send_encoded(data)
-        context.state.settle(changes, is_committed=True)
+        context._state.settle(changes, is_committed=True)
+        self._is_prepared = True
+
+    def _note_parts(self, turn: Turn, *, is_checked: bool) -> None:
+        """Finds the parts of the state that the turn has had, and those that the instance keeps beyond it."""
+        keys = self._context._state
+        turn.parts = keys._open | (getattr(turn.state, "__dict__", None) or parts_of(turn.state) or {})
+        attributes = getattr(self._instance, "__dict__", {})
+        if len(attributes) > ("_actor_context" in attributes) or self._kept is not None:
+            self._kept = self._kept or KeptParts()
+            if is_checked:
+                self._kept.check(turn.parts, lambda key: keys._encoded([key]).get(key, b""))
+            self._kept.update([each for name, each in attributes.items() if name != "_actor_state"], turn.parts)
+
+    def _postpone(self, error: MeshError) -> None:
+        warn_once(f"{self._definition.cls.__name__} leaves the messages of some actors waiting; {error.hint}")
+        self._send("answer", answer={"id": self._context._envelope["id"], "error": _described(error)})
+        self._has_faulted = True
 
     async def _fail(self, error: Exception) -> None:
         context = self._context
-        self._send("answer", answer={"id": context.envelope["id"], "error": turn_error(error)})
-        context.state.settle(self._staged.state, is_committed=False)
+        self._send("answer", answer={"id": context._envelope["id"], "error": turn_error(error)})
+        context._state.settle(self._staged.state, is_committed=False)
         context.is_stopping = False
         if not is_refusal(error):
             self._has_faulted = True
@@ -234,21 +283,21 @@ class Activation:
         except InvalidInput as error:
             raise Refusal(error.code, error.message, details=error.details) from None
 
-    async def _dispatch(self, depth: int, message: Any) -> Any:
+    async def _dispatch(self, turn: Turn, depth: int, message: Any) -> Any:
         context, middleware = self._context, self._definition.middleware
         if depth < len(middleware):
-            return await middleware[depth](context, message, functools.partial(self._dispatch, depth + 1))
+            return await middleware[depth](context, message, functools.partial(self._dispatch, turn, depth + 1))
         if (typed := self._definition.typed) is None:
             return await self._call_hook(message)
-        if (call := typed.call_in(context.envelope, message)) is not None:
-            action = typed.action(self._instance, call, context.kind)
+        if (call := typed.call_in(context._envelope, message)) is not None:
+            action = typed.action(self._instance, call, context.kind, turn)
         elif context.kind in ("ask", "tell") and "on_receive" not in self._definition.arities:
             raise typed.unknown_method(None)
         elif context.kind in ("reply", "failure") and f"on_{context.kind}" not in self._definition.arities:
             return None
         else:
             action = functools.partial(self._call_hook, message)
-        return await typed.with_state(self._instance, self._newer_versions, action)
+        return await typed.with_state(self._instance, self._newer_versions, turn, action)
 
     async def _call_hook(self, message: Any) -> Any:
         context = self._context
@@ -262,24 +311,26 @@ class Activation:
             log.warning("%s", problem := f"{context.path} {cause}, but has no method on_{context.kind}")
             raise Refusal("handler_error", problem)
         if context.kind == "timer":
-            return await self._hook("on_timer", context.envelope.get("timer"), message, context)
+            return await self._hook("on_timer", context._envelope.get("timer"), message, context)
         return await self._hook(f"on_{context.kind}", message, context)
 
-    async def _start(self) -> None:
+    async def _start(self, turn: Turn) -> None:
         context, typed = self._context, self._definition.typed
         context.outbox, context.timers = [], []
-        context.state.settle({}, is_committed=False)
+        context._state.settle({}, is_committed=False)
         self._instance = self._definition.cls()
         migration: Changes = {}
         if typed is not None:
             self._instance._actor_context = context
         if typed is not None and self._definition.arities.keys() & {"on_restart", "on_started"}:
-            migration = await typed.migrate(self._instance, self._newer_versions)
-            await typed.with_state(self._instance, self._newer_versions, self._call_start_hooks)
+            migration = await typed.prepare(self._instance, self._newer_versions)
+            await typed.with_state(self._instance, self._newer_versions, turn, self._call_start_hooks)
         else:
             await self._call_start_hooks()
+        self._kept = None
+        self._note_parts(turn, is_checked=False)
         # A hook may have set a migrated key back to its stored value, which is a change once a read has committed.
-        changes = {**dict.fromkeys(migration), **context.state._encoded(migration), **context.state.changes()}
+        changes = {**dict.fromkeys(migration), **context._state._encoded(migration), **context._state.changes()}
         staged = _Staged(changes, context.outbox, context.timers, migration)
         self._staged = staged if any(staged) else _NOTHING_STAGED
 

@@ -73,6 +73,7 @@ class ActorOptions:
     timeout: Seconds | None = None
     retry: Retry | int | None = None
     watchable: bool = False
+    safe_rollback: bool = False
 
     def contract(self) -> dict[str, Any]:
         if self.version is not None and not (isinstance(self.version, str) and self.version):
@@ -80,7 +81,10 @@ class ActorOptions:
         timeout = None if self.timeout is None else milliseconds(self.timeout)
         if timeout is not None and not 1 <= timeout <= _DAY_MS:
             raise ValueError(f"the timeout of an actor is above 0 and at most 24 hours, not {self.timeout!r}")
-        return given(version=self.version, timeout_ms=timeout, retry=self._retry(), watchable=self.watchable or None)
+        if self.safe_rollback and self.version is None:
+            raise TypeError('safe_rollback is about a version; give @mesh.actor one, such as version="2"')
+        flags = {"watchable": self.watchable or None, "safe_rollback": self.safe_rollback or None}
+        return given(version=self.version, timeout_ms=timeout, retry=self._retry(), **flags)
 
     def _retry(self) -> dict[str, Any] | None:
         if (retry := self.retry) is None:

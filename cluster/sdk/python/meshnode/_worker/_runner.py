@@ -32,6 +32,7 @@ from .._run._watchdog import Watchdog
 from .._state._files import Files, View, current_view
 from .._threads import current_observer
 from .._values import _exceptions, _json, _results
+from .._values._exact import check_result
 from ._handler import Handler
 
 log = logging.getLogger("meshnode")
@@ -168,7 +169,11 @@ class Runner(Execution):
         if not handler.streaming:
             output = await handler(value, context, self._ending)
             self.awaits.check_at_end()
-            return _json.encode_result(output, handler.output_adapter, f"the output of '{handler.name}'")
+            adapter, what = handler.output_adapter, f"the output of '{handler.name}'"
+            data = _json.encode_valid(output := _json.validate(output, adapter, what), adapter, what)
+            if adapter is not None and handler.keep_types:  # Otherwise its callers get JSON data.
+                check_result(output, data, adapter, what, is_public=True)
+            return data
         async with contextlib.aclosing(handler.iterate(value, context, self._ending)) as chunks:
             async for chunk in chunks:
                 self.awaits.check()

@@ -7,7 +7,7 @@ from typing import Any
 
 from .._actors._awaited import await_hint
 from .._actors._reads import WriteInRead
-from .._errors import MeshError
+from .._errors import InvalidInput, InvalidOutput, MeshError
 from .._values import _exceptions, _json
 
 _DETAILS_BYTES_MAX = 16 << 10
@@ -41,6 +41,8 @@ def turn_error(error: Exception) -> dict[str, Any]:
     details = _sendable(getattr(error, "details", None) or {})
     if is_refusal(error):
         return described | {"details": details, "final": True}
+    if isinstance(error, InvalidInput | InvalidOutput) and error.hint:  # A node replaces the hint of a fault.
+        described["message"] += f"; {error.hint}"
     return described | {"details": {name: each for name, each in details.items() if name not in ("traceback", "mro")}}
 
 

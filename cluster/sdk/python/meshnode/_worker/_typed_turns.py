@@ -2,39 +2,28 @@
 
 from __future__ import annotations
 
-import copy
 import inspect
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import Any
 
 from .. import _threads
 from .._actors._awaited import checking_awaits
 from .._actors._calls import InvalidPath, executing
 from .._actors._class import ActorClass
 from .._actors._context import ActorContext, given
-from .._actors._model import encode_fields
+from .._actors._draft import Draft
+from .._actors._model import NOTES, RESERVED, VERSION
 from .._actors._reads import write_in_read
 from .._actors._state import Changes, State
-from .._errors import InvalidInput, InvalidOutput, MeshError
-from .._notices import log
+from .._actors._turn import Turn
+from .._errors import InvalidInput, MeshError
 from .._values import _json
+from .._values._exact import check_result
 from ._turn_errors import Refusal
 
 Action = Callable[[], Awaitable[Any]]
-_VERSION = "$version"
-
-
-class _Loaded(NamedTuple):
-    """The state before an action."""
-
-    fields: dict[str, bytes]
-    """The stored JSON of the model's keys."""
-    stored: bytes
-    """The same as one object."""
-    encoded: bytes
-    """The JSON of the instance that was made of it. It has the defaults, and lacks what the model does not know."""
-    attributes: set[str]
-    exists: bool
+_SCHEMAS_BYTES_MAX = 48 << 10
+"""A node stores the definition of an actor in 64 KiB."""
 
 
 class TypedTurns:
@@ -43,7 +32,6 @@ class TypedTurns:
     def __init__(self, declared: ActorClass, path: str, version: str | None) -> None:
         self._declared, self._model, self._version = declared, declared.model, version
         cls, self._name = declared.cls, declared.cls.__name__
-        self._has_warned_of_rollback = False
         self._has_migrate, self._has_stop_hook = hasattr(cls, "migrate"), hasattr(cls, "on_stopped")
         if not declared.marked:
             other = "a class with only on_receive does not derive from Actor"
@@ -56,10 +44,14 @@ class TypedTurns:
             _check_call(migrate, 3, f"{self._name}.migrate must take (self, state, from_version)")
         _check_call(cls, 0, f"{self._name}.__init__ must take no arguments; read the path's from self.ctx.params")
         self._model.check()
-        methods = [signature.contract for signature in map(declared.signature, declared.marked) if signature]
+        signatures = [signature for signature in map(declared.signature, declared.marked) if signature]
+        methods = [each.contract() for each in signatures]
+        if len(_json.encode([methods, self._model.schema])) > _SCHEMAS_BYTES_MAX:
+            methods = [each.contract(is_short=True) for each in signatures]
         description = inspect.cleandoc(cls.__doc__) if cls.__doc__ else None
         self.contract = given(description=description, methods=methods, state_schema=self._model.schema)
-        declared.pattern = path
+        self.contract["migrates"] = self._has_migrate
+        declared.pattern, declared.version = path, version
 
     def call_in(self, envelope: Mapping[str, Any], body: Any) -> Mapping[str, Any] | None:
         """The call that a message makes. Other messages go to the hooks."""
@@ -77,7 +69,7 @@ class TypedTurns:
         message = f"{self._name} {problem}; its methods are {', '.join(self._declared.marked)}"
         return Refusal("unknown_method", message, details={"methods": self._declared.marked})
 
-    def action(self, instance: Any, call: Mapping[str, Any], kind: str) -> Action:
+    def action(self, instance: Any, call: Mapping[str, Any], kind: str, turn: Turn) -> Action:
         """Executes the call. Only the actor itself can have made a timer or a callback, so these need no mark."""
         name, is_own = call["$method"], kind not in ("ask", "tell")
         signature = self._declared.signature(name) if is_own or name in self._declared.marked else None
@@ -85,8 +77,9 @@ class TypedTurns:
             raise AttributeError(f"{self._name} has no method {name!r}, which a timer or a callback calls")
         if signature is None:
             raise self.unknown_method(name)
+        exact = call["exact"] if isinstance(call.get("exact"), dict) else {}
         try:
-            function = signature.bind(getattr(instance, name), call.get("args", {}))
+            function = signature.bind(getattr(instance, name), call.get("args", {}), exact.get("args"))
         except InvalidInput as error:
             if is_own:  # Other code has made the call, and may come back.
                 raise
@@ -100,143 +93,92 @@ class TypedTurns:
                 raise Refusal("invalid_input", str(error)) from None
             if is_own:
                 return None
-            return _json.decode(_json.encode_result(reply, signature.reply_adapter, f"the reply of {signature.title}"))
+            adapter, what = signature.reply_adapter, f"the reply of {signature.title}"
+            data = _json.encode_valid(reply := _json.validate(reply, adapter, what), adapter, what)
+            if adapter is not None and "reply" in exact:
+                note = check_result(reply, data, adapter, what)
+                turn.reply_note = note if exact["reply"] == "noted" else None
+            return _json.decode(data)
 
         return execute
 
-    async def migrate(self, instance: Any, newer_versions: Sequence[str]) -> Changes:
-        """Converts the keys if they are of an earlier version. Returns what has changed, which is not yet committed."""
-        if not self._has_migrate:
-            return {}
-        context = instance.ctx
-        keys: State = context.state
-        if not keys or _version_in(keys) in (self._version, *newer_versions):
-            return {}
-        await self._migrate(instance, keys)
-        keys[_VERSION] = self._version
-        self._load_stored(_json.join(keys._encoded(self._model.keys)), context, (), is_migrated=True)
-        return keys.changes()
+    def newer_state(self, context: ActorContext, newer_versions: Sequence[str]) -> MeshError | None:
+        """The error of a turn that must wait, since one of these versions has stored the state."""
+        if (version := context.state._decoded(VERSION)) not in newer_versions:
+            return None
+        own = "without a version" if self._version is None else f"version {self._version}"
+        problem = f"was stored by the newer version {version}, whose migration this code ({own}) does not know"
+        other = "deploy this code as a new version with a migrate that converts the state back"
+        hint = f"deploy version {version} again, or {other}"
+        return MeshError("newer_state", f"the state of {context.path} {problem}", hint=hint)
 
-    async def with_state(self, instance: Any, newer_versions: Sequence[str], action: Action) -> Any:
+    async def prepare(self, instance: Any, newer_versions: Sequence[str]) -> Changes:
+        """Migrates the keys, and stores defaults that another turn would draw differently. Returns these changes."""
+        context = instance.ctx
+        is_changed = await self._migrate(instance, newer_versions)
+        may_draw = self._model.generated or self._model.has_code
+        if may_draw and (draft := self._load(context, newer_versions)).has_drawn_defaults:
+            is_changed = self._store(draft, draft.state, context.state, newer_versions)
+        return context.state.changes() if is_changed else {}
+
+    async def with_state(self, instance: Any, newer_versions: Sequence[str], turn: Turn, action: Action) -> Any:
         """Gives the instance a state of its own for the action, and then writes what has changed to the keys."""
-        await self.migrate(instance, newer_versions)
+        if self._has_migrate:
+            await self._migrate(instance, newer_versions)
         members = vars(instance)
         context = members["_actor_context"]
-        keys: State = context.state
-        stored = _json.join(fields := keys._encoded(self._model.keys))
-        state = members["_actor_state"] = self._load_stored(stored, context, newer_versions)
-        loaded = _Loaded(fields, stored, self._model.encode(state), set(getattr(state, "__dict__", ())), bool(keys))
+        draft = self._load(context, newer_versions)
+        members["_actor_state"] = draft.state
         try:
             with checking_awaits():
                 result = await action()
             if context._reader is None:
-                self._store(members["_actor_state"], loaded, keys, newer_versions)
-            elif self._has_changed(members["_actor_state"], loaded):
+                self._store(draft, members["_actor_state"], context._state, newer_versions)
+            elif draft.differs_from(members["_actor_state"]):
                 raise write_in_read(context._reader, "change the state")
             return result
         finally:
+            turn.state = members["_actor_state"]
             if not self._has_stop_hook:  # An idle actor keeps its state only as JSON.
                 del members["_actor_state"]
 
-    def _has_changed(self, state: Any, loaded: _Loaded) -> bool:
-        if _new_attributes(state, set(getattr(state, "__dict__", ())) - loaded.attributes):
-            return True
+    def _store(self, draft: Draft, state: Any, keys: State, newer_versions: Sequence[str]) -> bool:
+        has_state = draft.store(state)
+        if has_state and self._version is not None and keys._decoded(VERSION) not in (self._version, *newer_versions):
+            keys[VERSION] = self._version
+        return has_state
+
+    def _load(self, context: ActorContext, newer_versions: Sequence[str], *, is_migrated: bool = False) -> Draft:
         try:
-            return self._model.encode(state) != loaded.encoded
-        except InvalidOutput:
-            return True
-
-    def _store(self, state: Any, loaded: _Loaded, keys: State, newer_versions: Sequence[str]) -> None:
-        dump, raw = self._model.dump(state), loaded.fields
-        before = raw if loaded.encoded == loaded.stored else encode_fields(_json.decode(loaded.encoded))
-        after = dump.fields
-        added = (set(getattr(state, "__dict__", ())) - loaded.attributes) | (after.keys() - before.keys())
-        for name in _new_attributes(state, added):
-            raise AttributeError(f"{type(state).__name__} has no field '{name}', so it would not be stored")
-        changed = {key for key, data in after.items() if data != before.get(key)}
-        # A hook may also write to `ctx.state`.
-        now = keys._encoded(self._model.keys)
-        written = set() if now == raw else {key for key in after if now.get(key) != raw.get(key)}
-        if both := changed & written:
-            problem = f"the turn has changed '{min(both)}' in both self.state and ctx.state"
-            raise RuntimeError(f"{problem}; use only one of them")
-        version = _version_in(keys)
-        if changed or written:
-            overrides = {key: now.get(key, before[key]) for key in written}
-            again = self._load(_json.join(after | overrides) if overrides else dump.whole)
-            self._model.warn_of_changes(dump, again, changed)
-            if version in newer_versions:
-                self._warn_of_rollback(version)
-        if not (changed or loaded.exists or keys):
-            return
-        for key, data in after.items():
-            if key in written or data == raw.get(key):
-                continue
-            # An unchanged field is written only to add defaults, since other code may have stored more inside it.
-            if key in changed or key not in raw or _includes(_json.decode(data), _json.decode(raw[key])):
-                keys._put_encoded(key, data)
-        if self._version not in (None, version) and version not in newer_versions:
-            keys[_VERSION] = self._version
-
-    def _warn_of_rollback(self, newer: str) -> None:
-        if not self._has_warned_of_rollback:
-            self._has_warned_of_rollback = True
-            log.warning(
-                "%s has changed a state that its newer version %s has stored; `migrate` will not run again, "
-                "so that version sees the change only if it reads the same fields",
-                self._name,
-                newer,
-            )
-
-    def _load_stored(
-        self, stored: bytes, context: ActorContext, newer_versions: Sequence[str], *, is_migrated: bool = False
-    ) -> Any:
-        try:
-            return self._load(stored)
+            return Draft(self._model, context._state)
         except ValueError as error:
             source, fix = "the stored data", "give the class a new `version` with a `migrate` that converts it"
             if is_migrated:
                 source, fix = f"what {self._name}.migrate made of the stored data", "correct `migrate`"
-            elif (version := _version_in(context.state)) in newer_versions:
+            elif (version := context.state._decoded(VERSION)) in newer_versions:
                 source, fix = f"the data that the newer version {version} has stored", "deploy that version again"
             repair = f"repair the data with `meshnode state set {context.path} KEY JSON`"
             raise ValueError(f"{source} does not fit the class: {error}; {fix}, or {repair}") from None
 
-    def _load(self, stored: bytes) -> Any:
-        try:
-            return self._model.parse(stored)
-        except MeshError as error:  # A validator may have raised it, and it must not count as a refusal.
-            raise ValueError(error.message) from None
-
-    async def _migrate(self, instance: Any, keys: State) -> None:
-        old = {key: copy.deepcopy(keys[key]) for key in keys if key != _VERSION}
+    async def _migrate(self, instance: Any, newer_versions: Sequence[str]) -> bool:
+        """Converts the keys if they are of an earlier version, and tells whether it has."""
+        keys: State = instance.ctx.state
+        if not self._has_migrate or not keys or (version := keys._decoded(VERSION)) in (self._version, *newer_versions):
+            return False
+        old = {key: keys._decoded(key) for key in keys if key not in RESERVED}
         try:
             with executing(f"{self._name}.migrate"):
-                new = await _threads.invoke_abandonable(instance.migrate, old, keys.get(_VERSION))
+                new = await _threads.invoke_abandonable(instance.migrate, old, version)
         except MeshError as error:  # The message is not to blame, so this must not count as a refusal.
             raise RuntimeError(f"{self._name}.migrate has failed: {error}") from error
         if not isinstance(new, Mapping):
             raise TypeError(f"{self._name}.migrate must return the new state as a dict, not {new!r:.80}")
+        data = _json.decode(_json.encode_result(dict(new), None, "the migrated state", all_fields=True))
+        notes = self._model.migrated_notes(keys._decoded(NOTES) or {}, new, data)
         keys.clear()
-        keys.update(_json.decode(_json.encode_result(dict(new), None, "the migrated state", all_fields=True)))
-
-
-def _version_in(keys: State) -> Any:
-    return _json.decode(keys._encoded([_VERSION])[_VERSION]) if _VERSION in keys else None
-
-
-def _new_attributes(state: Any, names: set[str]) -> list[str]:
-    """Those of the names that the class does not have, as it has a cached property."""
-    return sorted(name for name in names if not hasattr(type(state), name)) if names else []
-
-
-def _includes(new: Any, old: Any) -> bool:
-    """Whether this JSON data differs from the old only by further keys."""
-    if isinstance(new, dict) and isinstance(old, dict):
-        return all(key in new and _includes(new[key], each) for key, each in old.items())
-    if isinstance(new, list) and isinstance(old, list):
-        return len(new) == len(old) and all(map(_includes, new, old))
-    return bool(new == old)
+        keys.update(data | {VERSION: self._version} | ({NOTES: notes} if notes else {}))
+        self._load(instance.ctx, (), is_migrated=True)
+        return True
 
 
 def _check_call(function: Callable[..., Any], arguments: int, problem: str) -> None:

@@ -11,12 +11,19 @@ from aiohttp import web
 
 from .._network._connection import Frame
 from ._actors import ActorHost, FakeActor
-from ._messages import Message
+from ._messages import BODY_BYTES_MAX, Message
 from ._runs import FakeRun, failure
-from ._schemas import fits
+from ._schemas import violations
 
 _DEADLINE_MS = 30_000
-_STATUSES = {"not_found": 404, "unknown_method": 404, "invalid_input": 400, "conflict": 409}
+_STATUSES = {
+    "not_found": 404,
+    "unknown_method": 404,
+    "invalid_input": 400,
+    "conflict": 409,
+    "too_large": 413,
+    "overloaded": 429,
+}
 
 
 def call_from_run(node: ActorHost, run: FakeRun, key: str) -> None:
@@ -25,17 +32,16 @@ def call_from_run(node: ActorHost, run: FakeRun, key: str) -> None:
     actor, method, args = node.actor(frame["path"]), frame.get("method"), frame.get("args")
     if (refusal := _check(actor, frame["path"], method, args)) or actor is None:
         return run.resolve(key, refusal)
+    body = _body(method, args) | {"exact": frame["exact"]} if "exact" in frame else _body(method, args)
 
     def ended(outcome: Frame) -> None:
         run.resolve(key, {"error": outcome["error"]} if "error" in outcome else {"value": outcome["reply"]})
 
     if frame.get("wait", True):
-        actor.post(Message("ask", _body(method, args), on_end=ended, is_awaited=True))
+        actor.post(Message("ask", body, on_end=ended, is_awaited=True))
     else:
         due = node.now() + frame.get("delay_ms", 0) / 1000
-        actor.post(
-            Message("tell", _body(method, args), due=due, expires=due + frame.get("timeout_ms", math.inf) / 1000)
-        )
+        actor.post(Message("tell", body, due=due, expires=due + frame.get("timeout_ms", math.inf) / 1000))
         run.resolve(key, {"value": None})
 
 
@@ -50,9 +56,13 @@ class ActorRoutes:
         actor, now = self._node.actor(path), self._node.now()
         if (refusal := _check(actor, path, method, args)) or actor is None:
             return _refused(refusal)
+        if len(data) > BODY_BYTES_MAX:
+            return _refused(failure("too_large", f"the message has {len(data)} bytes, and the limit is 1 MiB"))
+        if len(actor.mailbox.messages) >= actor.rules.mailbox_limit:
+            return _refused(failure("overloaded", f"the mailbox of {path} is full"))
         identity = f"{method} ".encode() + data
         # A node stores no read, so it keeps no key for one, and does not retry its fault.
-        is_read = not is_send and method in actor.rules.reads
+        is_read = not is_send and Message("ask", _body(method, args)).method in actor.rules.reads
         accepted, is_new = actor.keys.accept(None if is_read else headers.get("Idempotency-Key"), identity, now)
         if accepted.body != identity:
             return _refused(failure("conflict", f"this idempotency key was used at {path} with another body"))
@@ -79,8 +89,9 @@ class ActorRoutes:
         response = web.StreamResponse(headers={"Content-Type": "text/event-stream"})
         await response.prepare(request)
         while True:
-            changed, state = actor.changed, {key: value for key, value in actor.state.items() if key != "$version"}
-            data = json.dumps({"path": actor.path, "version": actor.version, "state": state})
+            changed, state = actor.changed, dict(actor.state)
+            event = {"path": actor.path, "version": actor.version, "code_version": state.pop("$version", None)}
+            data = json.dumps(event | {"state": state})
             await response.write(f"event: state\nid: {actor.version}\ndata: {data}\n\n".encode())
             await changed.wait()
 
@@ -109,9 +120,5 @@ def _check(actor: FakeActor | None, path: str, method: str | None, args: Any) ->
         return failure("unknown_method", f"{path} has no method '{method}'; it has {', '.join(schemas) or 'none'}")
     if not isinstance(args := {} if args is None else args, dict):
         return failure("invalid_input", f"the arguments of '{method}' must be an object")
-    schema = schemas[method]
-    other = schema.get("additionalProperties", True)
-    wrong = [name for name in schema.get("required", ()) if name not in args]
-    wrong += [name for name in args if not fits(args[name], schema.get("properties", {}).get(name, other), schema)]
-    message = f"these arguments of '{method}' are missing, unknown or invalid: {', '.join(wrong)}"
-    return failure("invalid_input", message) if wrong else {}
+    problems = "; ".join(violations(args, schemas[method]))
+    return failure("invalid_input", f"the arguments of '{method}' are invalid: {problems}") if problems else {}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import math
+import time
 from typing import Any, Protocol
 
 from .._derived_keys import digest
@@ -11,7 +12,7 @@ from .._errors import from_actor
 from .._network._connection import Frame
 from ._keys import MessageKeys
 from ._mailboxes import Mailbox
-from ._messages import DeadLetter, Message, Rules, callback, handler_failed
+from ._messages import DeadLetter, Message, Rules, callback, exceeded_limit, handler_failed
 from ._peer import Peer
 from ._runs import FakeRun, RunHost, failure
 
@@ -114,6 +115,9 @@ class FakeActor:
         elif planned := [method for method in self.crashes if method in (None, message.method)]:
             self.crashes.remove(planned[0])
             self.deactivate()
+        elif problem := exceeded_limit(frame, self.state):
+            self.deactivate()
+            self._fault(message, {"message": f"a turn of {self.path} is too large: {problem}"})
         elif (error := frame["answer"].get("error")) is None:
             self._commit(message, frame)
         elif not self.rules.is_typed:
@@ -135,8 +139,9 @@ class FakeActor:
         self.current, self._turn_ends = message, self.node.now() + self.rules.timeout
         envelope = {"v": 1, "id": message.id, "kind": message.kind, "path": self.path, "sender": ""}
         envelope |= {"body": message.body, **message.fields}
+        clock = {"clock_offset": self.node.now() - time.time()}
         tried = {} if message.is_ephemeral else {"try": str(message.errors)}
-        self.peer.send({"type": "turn", "id": self._id, "message": envelope, **tried, **state})
+        self.peer.send({"type": "turn", "id": self._id, "message": envelope, **tried, **state, **clock})
 
     def _fault(self, message: Message, error: Frame) -> None:
         message.faults += 1

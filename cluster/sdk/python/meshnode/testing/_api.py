@@ -11,7 +11,7 @@ from .._network._connection import Frame
 from ._actor_calls import ActorRoutes
 from ._actors import ActorHost
 from ._runs import FakeRun
-from ._schemas import fits
+from ._schemas import fits, violations
 
 
 class Served(ActorHost, Protocol):
@@ -107,6 +107,9 @@ class _API:
                 raise lacking("base")
             if body.get("webhook") is not None:
                 raise lacking("webhook")
+            if problems := "; ".join(violations(body.get("input"), self._node.contracts[name].get("input_schema"))):
+                message = f"the input breaks the contract of {name}: {problems}"
+                raise _refusal(web.HTTPBadRequest, "invalid_argument", message)
             run = FakeRun(self._node, name, body)
             if key:
                 self._node.keys[name, key] = run
@@ -170,11 +173,12 @@ class _API:
             raise _refusal(web.HTTPConflict, "conflict", "the question is not open")
         if len(questions) > 1:
             raise _refusal(web.HTTPBadRequest, "invalid_argument", "several questions are open; name one")
-        if not fits(body.get("input"), schema := questions[0]["schema"]):
+        asking, schema = self._node.runs[questions[0]["run"]], questions[0]["schema"]
+        if not fits(body.get("input"), asking.steps[questions[0]["step"]].frame.get("accepts", schema)):
             message = f"the answer is invalid; the question is still open, and expects {json.dumps(schema)[:400]}"
             raise _refusal(web.HTTPBadRequest, "invalid_argument", message)
         answer = {name: body.get(name) for name in ("input", "by", "comment")}
-        self._node.runs[questions[0]["run"]].resolve(questions[0]["step"], {"value": answer})
+        asking.resolve(questions[0]["step"], {"value": answer})
         return web.json_response(run.view())
 
     async def publish(self, request: web.Request) -> web.Response:

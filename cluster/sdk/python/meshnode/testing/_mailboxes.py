@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-import math
+import time
 
+from .._actors._cron import next_occurrence
 from .._network._connection import Frame
 from ._messages import Message
 
 _SCHEDULE = ("every_ms", "cron")
+_REPEATS_MAX = 20
 
 
 class Mailbox:
@@ -15,6 +17,10 @@ class Mailbox:
         self.messages: list[Message] = []
         self.delayed: list[Message] = []
         self.timers: dict[str, tuple[float, Frame]] = {}
+        self.spinning: str | None = None
+        """A timer that is set again and again by the real clock, so that it is always due."""
+        self._overdue: dict[str, tuple[float, int]] = {}
+        """The time of each timer that was due when it was set, and how often in a row it had that time."""
 
     def due_times(self) -> list[float]:
         return [*(due for due, _ in self.timers.values()), *(message.due for message in self.delayed)]
@@ -33,6 +39,8 @@ class Mailbox:
             del self.timers[name]
             if every := timer.get("every_ms", 0) / 1000:
                 self.timers[name] = (due + every * ((now - due) // every + 1), timer)
+            elif "cron" in timer:
+                self.timers[name] = (next_occurrence(timer["cron"], now), timer)
             if not self._ticks(name):
                 arrived.append(Message("timer", timer.get("body"), {"timer": name}, due=due))
         self.messages += sorted(arrived, key=lambda message: message.due)
@@ -46,10 +54,20 @@ class Mailbox:
             for tick in self._ticks(name):
                 self.messages.remove(tick)
         if "at_ms" in timer:
-            self.timers[name] = (timer["at_ms"] / 1000, timer)
+            self._set_dated(name, timer["at_ms"] / 1000, timer, now)
+        elif "cron" in timer:
+            self.timers[name] = (next_occurrence(timer["cron"], now), timer)
         elif not timer.get("cancel"):
-            delay_ms = timer["after_ms"] if "after_ms" in timer else timer.get("every_ms", math.inf)  # No cron fires.
-            self.timers[name] = (now + delay_ms / 1000, timer)
+            self.timers[name] = (now + timer.get("after_ms", timer.get("every_ms", 0)) / 1000, timer)
+
+    def _set_dated(self, name: str, due: float, timer: Frame, now: float) -> None:
+        last, count = self._overdue.pop(name, (0, 0))
+        if time.time() < due <= now:
+            self._overdue[name] = (due, count + 1 if due - last < 1 else 1)
+        if self._overdue.get(name, (0, 0))[1] >= _REPEATS_MAX:
+            self.spinning = name
+        else:
+            self.timers[name] = (due, timer)
 
     def _ticks(self, name: str) -> list[Message]:
         return [message for message in self.messages if message.fields.get("timer") == name]

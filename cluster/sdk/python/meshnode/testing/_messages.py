@@ -10,7 +10,12 @@ from typing import Any
 
 from .._errors import MeshError
 from .._network._connection import Frame
+from .._values import _json
 
+BODY_BYTES_MAX = 1 << 20
+"""The limit of a message, of a reply, and of the effects of one turn."""
+_STATE_BYTES_MAX = 16 << 20
+_STATE_KEYS_MAX = 1024
 _RETRY = {"attempts": 10, "first_ms": 100, "max_ms": 300_000, "factor": 3}
 _TIMEOUT_MS = 30_000
 _RELEASED_DELIVERIES_MAX = 5
@@ -38,7 +43,8 @@ class Message:
     @property
     def method(self) -> str | None:
         call = self.fields.get("callback", self.body)
-        return call.get("$method") if isinstance(call, dict) else None
+        name = call.get("$method") if isinstance(call, dict) else None
+        return name if isinstance(name, str) else None
 
 
 @dataclass(frozen=True)
@@ -60,6 +66,7 @@ class Rules:
         self.is_typed = "methods" in contract or "retry" in contract
         self.timeout: float = contract.get("timeout_ms", _TIMEOUT_MS if "methods" in contract else math.inf) / 1000
         self.reads = {each["name"] for each in contract.get("methods", ()) if each.get("readonly")}
+        self.mailbox_limit: int = contract.get("mailbox_limit", 10_000)
         self._retry = _RETRY | contract.get("retry", {})
 
     def pause(self, faults: int) -> float | None:
@@ -70,6 +77,19 @@ class Rules:
             return None
         pause_ms = self._retry["first_ms"] * self._retry["factor"] ** min(faults - 1, 100)
         return float(min(pause_ms, self._retry["max_ms"]) / 1000)
+
+
+def exceeded_limit(frame: Frame, state: Frame) -> str | None:
+    """Why a node would not commit this `answer` frame to this state."""
+    answer, written = frame["answer"], frame.get("set", {})
+    after = {key: value for key, value in state.items() if key not in frame.get("delete", ())} | written
+    if len(_json.encode(answer.get("reply"))) > BODY_BYTES_MAX:
+        return "its reply has more than 1 MiB"
+    if len(_json.encode([written, *(answer.get(name) for name in ("send", "timers", "start"))])) > BODY_BYTES_MAX:
+        return "its state, messages and timers have more than 1 MiB together"
+    if written and (len(after) > _STATE_KEYS_MAX or len(_json.encode(after)) > _STATE_BYTES_MAX):
+        return f"its state has more than {_STATE_KEYS_MAX} keys or 16 MiB"
+    return None
 
 
 def handler_failed(error: Frame) -> Frame:

@@ -69,11 +69,10 @@ class FakeNode:
     With `skip_sleeps`, the clock jumps to the end of the next `ctx.sleep` whenever all runs wait and no question is
     open. It also jumps to an actor's next attempt if a caller waits for that. Other timers need `elapse` or `advance`.
 
-    Unlike a real node, it does not queue a session's runs, limit concurrency, rates or mailboxes, order messages by
-    priority, or fire cron timers, and a run whose code has diverged fails instead of stalling. It checks only answers
-    and methods' arguments against their JSON Schemas, and only for types, choices and required fields. Its sessions
-    keep only the runs that completed, and it never shortens a conversation. It refuses what operates runs: retries,
-    bulk changes, versions, schedules, bases, `on_busy`, `worker --check` and the methods for sessions.
+    Unlike a real node, it does not queue a session's runs, limit concurrency or rates, pause an actor that sends to a
+    full mailbox, or order messages by priority, and a run whose code has diverged fails instead of stalling. Its
+    sessions keep only the runs that completed, and it never shortens a conversation. It refuses what operates runs:
+    retries, bulk changes, versions, schedules, bases, `on_busy`, `worker --check` and the methods for sessions.
     """
 
     def __init__(
@@ -167,7 +166,7 @@ class FakeNode:
         return time.time() + self._offset
 
     def advance(self, seconds: float) -> None:
-        """Moves the clock of sleeps, timeouts, questions and actors' timers."""
+        """Moves the clock of sleeps, timeouts, questions, actors' timers and `ctx.now()` in an actor."""
         self._offset += seconds
         self.work()
 
@@ -176,6 +175,9 @@ class FakeNode:
         deadline = time.monotonic() + timeout
         while True:
             self.work()
+            for actor in (each for each in self.actors.values() if each.mailbox.spinning):
+                problem = f"{actor.path} sets the timer '{actor.mailbox.spinning}' by the real clock, which is behind"
+                raise AssertionError(f"{problem} that of the test; take the time from ctx.now()")
             busy = [path for path, actor in self.actors.items() if actor.is_busy]
             busy += [run.label for run in self.runs.values() if self._is_busy(run)]
             if not busy:

@@ -1,0 +1,116 @@
+"""What the JSON of a typed value lacks: the name of a time zone, the limit of a deque, and which fields were set.
+
+A note travels beside the JSON, which any language can still read. It is a stored format:
+`{"zone": NAME, "maxlen": COUNT, "unset": [FIELD, ...], "in": [[NOTE, [PART, ...]], ...]}`, with only what applies.
+"""
+
+from __future__ import annotations
+
+import copy
+import typing
+from collections import deque
+from datetime import datetime
+from typing import Any, Literal
+from zoneinfo import ZoneInfo
+
+from pydantic import BaseModel
+from pydantic.fields import FieldInfo
+
+from . import _json
+from ._losses import fields_by_key
+from ._parts import SCALARS, SETS, field_names, fingerprint, is_record, parts_of, plain_form, with_json
+
+Note = dict[str, Any]
+
+
+def note_of(value: Any) -> Note:
+    """Empty if the JSON lacks nothing."""
+    kind: type = type(value)
+    if kind in SCALARS or (kind in (list, dict) and fingerprint(value) is not None):
+        return {}
+    if isinstance(value, datetime):
+        return {"zone": name} if (name := zone_name(value)) else {}
+    note: Note = {}
+    if isinstance(value, BaseModel):
+        given = value.__pydantic_fields_set__
+        if unset := [name for name in field_names(kind) or () if name not in given]:
+            note["unset"] = unset
+    elif isinstance(value, deque) and value.maxlen is not None:
+        note["maxlen"] = value.maxlen
+    if isinstance(value, BaseModel) and plain_form(value) is not None:
+        return note
+    groups: dict[str, list[Any]] = {}
+    for name, part in (parts_of(value) or {}).items():
+        if type(part) not in SCALARS and (inner := note_of(part)):
+            groups.setdefault(repr(inner), [inner, []])[1].append(name)
+    return {**note, "in": list(groups.values())} if groups else note
+
+
+def with_note(value: Any, note: Note | None) -> Any:
+    """The value that was read from JSON, with what the note says. Other code may have given it another shape."""
+    if not note:
+        return value
+    if "in" in note and (parts := parts_of(value)):
+        noted = {name: with_note(parts[name], inner) for inner, names in note["in"] for name in names if name in parts}
+        if replaced := {name: part for name, part in noted.items() if part is not parts[name]}:
+            value = _with_parts(value, parts, replaced)
+    if "unset" in note and isinstance(value, BaseModel):
+        value.__pydantic_fields_set__.difference_update(note["unset"])
+    if "maxlen" in note and isinstance(value, deque) and len(value) <= note["maxlen"]:
+        return deque(value, note["maxlen"])
+    if "zone" in note and isinstance(value, datetime) and value.tzinfo is not None:
+        return _in_zone(value, note["zone"])
+    return value
+
+
+def zone_name(time: datetime) -> str | None:
+    """That of a zone of `zoneinfo` or pytz."""
+    name = getattr(time.tzinfo, "key", None) or getattr(time.tzinfo, "zone", None)
+    return name if isinstance(name, str) else None
+
+
+def without_unset(value: Any, data: Any) -> Any:
+    """The value's JSON without the unset fields that have their defaults, for a request that has no place for notes."""
+    if fingerprint(value) is not None:
+        return data
+    pruned = copy.copy(data)
+    for key, part in with_json(value, data):
+        pruned[key] = without_unset(part, data[key])
+    if isinstance(value, BaseModel) and isinstance(data, dict):
+        for key, (name, field) in fields_by_key(type(value)).items():
+            if name not in value.model_fields_set and _is_implied(getattr(value, name, None), field):
+                pruned.pop(key, None)
+    return pruned
+
+
+def _is_implied(value: Any, field: FieldInfo) -> bool:
+    """A literal may choose the member of a union, and a factory may give another value next time."""
+    if typing.get_origin(field.annotation) is Literal or field.default_factory not in (None, list, dict, set):
+        return False
+    return _json.is_equal(value, field.get_default(call_default_factory=True))
+
+
+def _in_zone(time: datetime, name: str) -> datetime:
+    """The same wall time if the zone has it with this offset, as in a gap too, and otherwise the same instant."""
+    zone = ZoneInfo(name)
+    for fold in (0, 1):
+        if (zoned := time.replace(tzinfo=zone, fold=fold)).utcoffset() == time.utcoffset():
+            return zoned
+    return time.astimezone(zone)
+
+
+def _with_parts(value: Any, parts: dict[Any, Any], replaced: dict[Any, Any]) -> Any:
+    if is_record(value):
+        extra = getattr(value, "__pydantic_extra__", None) or {}
+        for name, part in replaced.items():
+            if name in extra:
+                extra[name] = part
+            else:
+                object.__setattr__(value, name, part)
+        return value
+    if isinstance(value, (tuple, *SETS)):
+        return getattr(value, "_make", type(value))((parts | replaced).values())
+    keys = dict(zip(parts, value, strict=True)) if isinstance(value, dict) else {}
+    for name, part in replaced.items():
+        value[keys.get(name, name)] = part
+    return value
