@@ -3,7 +3,7 @@ internal import MeshAPI
 package import MeshCore
 internal import MeshDocuments
 public import MeshJournal
-public import MeshRunActors
+internal import MeshRunActors
 internal import MeshRuns
 package import MeshStore
 internal import MeshWorkers

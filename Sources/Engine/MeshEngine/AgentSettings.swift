@@ -1,5 +1,5 @@
 package import MeshCore
-public import MeshJournal
+package import MeshJournal
 package import MeshRuns
 package import MeshStore
 

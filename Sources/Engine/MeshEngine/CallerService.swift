@@ -1,4 +1,4 @@
-public import MeshJournal
+package import MeshJournal
 package import MeshStore
 
 /// One feature, as a node offers it to one caller.

@@ -1,7 +1,7 @@
 public import Logging
 public import MeshAPI
 public import MeshJournal
-public import MeshRunActors
+package import MeshRunActors
 package import MeshStore
 public import MeshWorkers
 internal import MeshWorkspaces

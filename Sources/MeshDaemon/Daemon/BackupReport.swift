@@ -1,7 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
 internal import MeshGateway
-package import MeshJournal
+internal import MeshJournal
 internal import MeshMailboxes
 internal import MeshPlacement
 internal import MeshRaft

@@ -1,6 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
-public import MeshEngine
+internal import MeshEngine
 public import MeshJournal
 internal import MeshPlacement
 public import MeshRuns

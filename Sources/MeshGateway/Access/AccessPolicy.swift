@@ -1,6 +1,6 @@
 internal import MeshCore
 package import MeshEngine
-package import MeshJournal
+internal import MeshJournal
 
 /// Who may use the gateway besides the holder of a listener's token, and from where.
 public struct AccessPolicy: Sendable {

@@ -2,7 +2,7 @@ internal import HTTPTypes
 internal import HummingbirdCore
 internal import MeshAPI
 public import MeshEngine
-public import MeshJournal
+internal import MeshJournal
 
 /// API keys, and what a caller may know about itself.
 public struct AccessRoutes: RouteGroup {

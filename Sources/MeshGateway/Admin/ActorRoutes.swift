@@ -3,7 +3,7 @@ internal import HummingbirdCore
 package import MeshAPI
 internal import MeshCore
 package import MeshEngine
-package import MeshJournal
+internal import MeshJournal
 internal import MeshPlacement
 internal import MeshWorkers
 

@@ -2,7 +2,7 @@ internal import HTTPTypes
 internal import HummingbirdCore
 internal import MeshAPI
 public import MeshEngine
-public import MeshRunActors
+internal import MeshRunActors
 internal import MeshServices
 
 /// The audit log.

@@ -3,7 +3,7 @@ internal import HummingbirdCore
 internal import MeshAPI
 internal import MeshCore
 public import MeshEngine
-public import MeshJournal
+internal import MeshJournal
 internal import MeshRuns
 internal import MeshServices
 internal import MeshSupport

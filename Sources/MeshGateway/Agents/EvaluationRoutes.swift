@@ -5,7 +5,7 @@ internal import MeshAgents
 internal import MeshCore
 internal import MeshDocuments
 public import MeshEngine
-public import MeshJournal
+internal import MeshJournal
 internal import MeshKnowledge
 internal import MeshRuns
 internal import MeshServices

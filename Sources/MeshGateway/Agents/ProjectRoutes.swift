@@ -2,7 +2,7 @@ internal import HTTPTypes
 internal import HummingbirdCore
 internal import MeshAPI
 internal import MeshCore
-package import MeshEngine
+internal import MeshEngine
 package import MeshJournal
 internal import MeshWorkers
 

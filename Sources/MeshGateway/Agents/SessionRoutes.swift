@@ -4,7 +4,7 @@ internal import MeshAPI
 public import MeshAgents
 internal import MeshCore
 public import MeshEngine
-public import MeshJournal
+internal import MeshJournal
 internal import MeshKnowledge
 internal import MeshServices
 

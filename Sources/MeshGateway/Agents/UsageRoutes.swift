@@ -3,7 +3,7 @@ internal import HummingbirdCore
 internal import MeshAPI
 internal import MeshCore
 public import MeshEngine
-public import MeshRunActors
+internal import MeshRunActors
 internal import MeshServices
 
 /// Tokens and cost, summed over a period, and the use of the disk.

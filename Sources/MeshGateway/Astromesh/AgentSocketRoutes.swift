@@ -3,7 +3,7 @@ internal import HummingbirdCore
 internal import MeshAPI
 internal import MeshCore
 public import MeshEngine
-public import MeshJournal
+internal import MeshJournal
 internal import MeshRuns
 
 /// Astromesh's WebSocket: each `{"query": …}` starts a run, whose text, tool calls and answer come back as messages.

@@ -4,7 +4,7 @@ public import MeshAPI
 internal import MeshAgents
 internal import MeshCore
 public import MeshEngine
-public import MeshJournal
+internal import MeshJournal
 internal import MeshRuns
 internal import MeshServices
 

@@ -4,7 +4,7 @@ public import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
 public import MeshEngine
-public import MeshJournal
+internal import MeshJournal
 internal import MeshPlacement
 internal import MeshRuns
 internal import Synchronization

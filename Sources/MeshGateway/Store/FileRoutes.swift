@@ -1,7 +1,7 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 public import MeshEngine
-public import MeshJournal
+internal import MeshJournal
 internal import MeshServices
 internal import NIOCore
 

@@ -5,7 +5,7 @@ internal import MeshAgents
 internal import MeshCore
 package import MeshEngine
 package import MeshGateway
-package import MeshJournal
+internal import MeshJournal
 internal import MeshRuns
 internal import MeshServices
 

@@ -4,7 +4,7 @@ internal import MeshAPI
 internal import MeshCore
 package import MeshEngine
 package import MeshGateway
-package import MeshJournal
+internal import MeshJournal
 package import MeshModels
 
 /// The OpenAI API. `model` names a served model or an agent.

@@ -1,7 +1,7 @@
 internal import MeshAPI
 internal import MeshAstromesh
 package import MeshEngine
-package import MeshJournal
+internal import MeshJournal
 internal import MeshKnowledge
 internal import MeshModels
 package import MeshPlacement

@@ -2,7 +2,7 @@ internal import MeshAPI
 internal import MeshAstromesh
 internal import MeshDocuments
 public import MeshEngine
-public import MeshJournal
+internal import MeshJournal
 public import MeshRuns
 
 extension Agent {

@@ -2,7 +2,7 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
 public import MeshEngine
-public import MeshJournal
+internal import MeshJournal
 internal import MeshModels
 package import MeshPlacement
 internal import MeshRuns

@@ -1,7 +1,7 @@
 internal import MeshAPI
 package import MeshEngine
-package import MeshJournal
-package import MeshRunActors
+internal import MeshJournal
+internal import MeshRunActors
 internal import MeshStore
 
 /// A channel's session whose name a caller has given. The caller's own session of that name is another one.

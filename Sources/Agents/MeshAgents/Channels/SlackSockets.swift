@@ -2,7 +2,7 @@ internal import Logging
 internal import MeshAPI
 internal import MeshCore
 package import MeshEngine
-package import MeshJournal
+internal import MeshJournal
 internal import MeshModels
 internal import MeshPlacement
 internal import MeshRuns

@@ -1,6 +1,6 @@
 internal import MeshAPI
 package import MeshCore
-package import MeshEngine
+internal import MeshEngine
 package import MeshJournal
 internal import MeshModels
 package import MeshPlacement

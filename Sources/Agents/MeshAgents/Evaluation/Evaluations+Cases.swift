@@ -1,6 +1,6 @@
 package import MeshAPI
 internal import MeshCore
-package import MeshEngine
+internal import MeshEngine
 package import MeshJournal
 package import MeshRuns
 internal import MeshServices

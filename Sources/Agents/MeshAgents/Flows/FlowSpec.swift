@@ -2,7 +2,7 @@ public import MeshAPI
 package import MeshAstromesh
 internal import MeshCore
 public import MeshDocuments
-public import MeshEngine
+internal import MeshEngine
 public import MeshJournal
 public import MeshPlacement
 public import MeshRuns

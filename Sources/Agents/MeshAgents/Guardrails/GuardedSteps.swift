@@ -1,7 +1,7 @@
 internal import MeshAPI
 internal import MeshDocuments
 package import MeshEngine
-package import MeshJournal
+internal import MeshJournal
 internal import MeshRuns
 package import MeshServices
 

@@ -1,9 +1,9 @@
 internal import MeshAPI
 internal import MeshCore
-package import MeshEngine
+internal import MeshEngine
 package import MeshJournal
 internal import MeshPlacement
-package import MeshRunActors
+internal import MeshRunActors
 package import MeshRuns
 internal import MeshStore
 

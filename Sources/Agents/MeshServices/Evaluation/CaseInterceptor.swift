@@ -3,7 +3,7 @@ internal import MeshCore
 internal import MeshDocuments
 package import MeshEngine
 package import MeshJournal
-package import MeshRunActors
+internal import MeshRunActors
 package import MeshRuns
 internal import MeshStore
 internal import Synchronization

@@ -1,5 +1,5 @@
 internal import MeshCore
-package import MeshEngine
+internal import MeshEngine
 package import MeshJournal
 internal import MeshRuns
 

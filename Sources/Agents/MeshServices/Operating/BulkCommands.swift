@@ -2,7 +2,7 @@ package import MeshAPI
 package import MeshCore
 package import MeshEngine
 package import MeshJournal
-package import MeshRunActors
+internal import MeshRunActors
 internal import MeshRuns
 internal import MeshStore
 

@@ -1,7 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
 package import MeshEngine
-package import MeshJournal
+internal import MeshJournal
 internal import MeshRuns
 package import MeshWorkers
 

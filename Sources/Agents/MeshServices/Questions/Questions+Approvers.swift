@@ -1,6 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
-package import MeshEngine
+internal import MeshEngine
 package import MeshJournal
 package import MeshRuns
 

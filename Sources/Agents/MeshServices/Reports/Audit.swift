@@ -2,7 +2,7 @@ internal import MeshAPI
 internal import MeshCore
 package import MeshEngine
 package import MeshJournal
-package import MeshRunActors
+internal import MeshRunActors
 internal import MeshStore
 
 /// Which entries of the audit log to list. A field that is nil matches every entry.

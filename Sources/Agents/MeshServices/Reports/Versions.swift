@@ -1,5 +1,5 @@
 package import MeshEngine
-package import MeshJournal
+internal import MeshJournal
 package import MeshRuns
 internal import MeshWorkers
 

@@ -3,7 +3,7 @@ package import MeshAPI
 internal import MeshCapabilities
 internal import MeshCore
 package import MeshEngine
-package import MeshJournal
+internal import MeshJournal
 internal import MeshMailboxes
 internal import MeshStore
 

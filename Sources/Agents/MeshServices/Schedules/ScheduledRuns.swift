@@ -1,7 +1,7 @@
 internal import MeshCore
 internal import MeshDocuments
 package import MeshEngine
-package import MeshJournal
+internal import MeshJournal
 package import MeshPlacement
 internal import MeshStore
 internal import MeshSupport

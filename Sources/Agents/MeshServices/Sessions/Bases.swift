@@ -1,9 +1,9 @@
 internal import MeshAPI
 internal import MeshCore
 package import MeshEngine
-package import MeshJournal
+internal import MeshJournal
 package import MeshPlacement
-package import MeshRunActors
+internal import MeshRunActors
 internal import MeshRuns
 internal import MeshStore
 package import MeshWorkspaces

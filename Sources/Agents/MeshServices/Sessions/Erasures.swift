@@ -2,7 +2,7 @@ internal import MeshAPI
 package import MeshCore
 package import MeshEngine
 package import MeshJournal
-package import MeshRunActors
+internal import MeshRunActors
 internal import MeshStore
 
 /// What one call has erased of an end user.

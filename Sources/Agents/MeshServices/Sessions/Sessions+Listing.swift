@@ -1,7 +1,7 @@
 internal import MeshCore
 package import MeshEngine
-package import MeshJournal
-package import MeshRunActors
+internal import MeshJournal
+internal import MeshRunActors
 internal import MeshRuns
 
 package struct SessionList: Encodable, Sendable {

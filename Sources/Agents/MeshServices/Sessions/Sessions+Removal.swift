@@ -1,8 +1,8 @@
 internal import MeshAPI
 package import MeshCore
-package import MeshEngine
+internal import MeshEngine
 package import MeshJournal
-package import MeshRunActors
+internal import MeshRunActors
 internal import MeshRuns
 internal import MeshStore
 internal import MeshWorkspaces

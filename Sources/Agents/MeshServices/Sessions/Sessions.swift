@@ -1,8 +1,8 @@
 internal import MeshAPI
 internal import MeshCore
 package import MeshEngine
-package import MeshJournal
-package import MeshRunActors
+internal import MeshJournal
+internal import MeshRunActors
 package import MeshRuns
 internal import MeshStore
 internal import MeshWorkspaces

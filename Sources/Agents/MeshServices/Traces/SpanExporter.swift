@@ -1,7 +1,7 @@
 internal import AsyncHTTPClient
 package import Logging
 internal import MeshAPI
-package import MeshEngine
+internal import MeshEngine
 package import MeshJournal
 package import MeshModels
 package import MeshRunActors

@@ -6,7 +6,7 @@ internal import MeshCore
 package import MeshEngine
 package import MeshJournal
 internal import MeshMailboxes
-package import MeshRunActors
+internal import MeshRunActors
 internal import MeshRuns
 internal import MeshStore
 internal import MeshSupport

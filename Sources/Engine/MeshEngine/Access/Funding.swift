@@ -1,6 +1,6 @@
 internal import MeshAPI
-public import MeshJournal
-public import MeshRunActors
+package import MeshJournal
+internal import MeshRunActors
 
 /// Whose daily budgets a run or a request counts against.
 package struct Funding: Sendable {

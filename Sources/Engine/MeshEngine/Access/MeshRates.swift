@@ -1,4 +1,4 @@
-public import MeshRunActors
+internal import MeshRunActors
 internal import MeshRuns
 internal import MeshStore
 

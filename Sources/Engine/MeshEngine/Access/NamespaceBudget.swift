@@ -1,7 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
 package import MeshDocuments
-public import MeshJournal
+internal import MeshJournal
 package import MeshPlacement
 internal import MeshRuns
 

@@ -1,6 +1,6 @@
 internal import MeshAPI
 package import MeshCore
-public import MeshJournal
+package import MeshJournal
 package import MeshPlacement
 
 // Names are unique in the mesh, and data outlives its definition: documents, files, open runs and the state of actors.

@@ -1,6 +1,6 @@
 package import MeshAPI
 package import MeshCore
-public import MeshJournal
+internal import MeshJournal
 package import MeshPlacement
 internal import MeshRuns
 

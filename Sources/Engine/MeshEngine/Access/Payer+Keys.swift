@@ -1,5 +1,5 @@
 package import MeshAPI
-public import MeshJournal
+package import MeshJournal
 
 extension Payer {
     /// With the limits that its API key has now. The mesh does not know those of a JWT.

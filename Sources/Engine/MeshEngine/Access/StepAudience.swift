@@ -1,5 +1,5 @@
 package import MeshAPI
-public import MeshJournal
+package import MeshJournal
 internal import MeshRuns
 internal import MeshStore
 

@@ -1,6 +1,6 @@
 internal import MeshAPI
-public import MeshJournal
-public import MeshRunActors
+package import MeshJournal
+package import MeshRunActors
 internal import MeshRuns
 internal import MeshStore
 

@@ -1,9 +1,9 @@
 internal import MeshAPI
 internal import MeshCapabilities
 internal import MeshCore
-public import MeshJournal
+internal import MeshJournal
 internal import MeshMailboxes
-public import MeshRunActors
+internal import MeshRunActors
 internal import MeshRuns
 internal import MeshStore
 internal import MeshSupport

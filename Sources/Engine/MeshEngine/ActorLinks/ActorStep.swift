@@ -1,8 +1,8 @@
 package import MeshAPI
 internal import MeshCore
-public import MeshJournal
+internal import MeshJournal
 internal import MeshPlacement
-public import MeshRunActors
+internal import MeshRunActors
 package import MeshRuns
 package import MeshWorkers
 internal import Synchronization

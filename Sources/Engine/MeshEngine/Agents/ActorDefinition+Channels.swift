@@ -1,6 +1,6 @@
 internal import MeshAPI
-public import MeshJournal
-package import MeshPlacement
+internal import MeshJournal
+internal import MeshPlacement
 
 // Quick tests of a definition's channels, which do not decode the channels.
 extension ActorDefinition {

@@ -2,7 +2,7 @@ public import MeshAPI
 internal import MeshCore
 public import MeshDocuments
 public import MeshJournal
-public import MeshRunActors
+internal import MeshRunActors
 public import MeshRuns
 internal import MeshStore
 

@@ -1,7 +1,7 @@
 package import MeshAPI
 internal import MeshCore
-public import MeshJournal
-package import MeshPlacement
+package import MeshJournal
+internal import MeshPlacement
 internal import Synchronization
 
 /// Makes agents out of definitions, and keeps the ones in use.

@@ -1,7 +1,7 @@
 internal import MeshAPI
 internal import MeshCapabilities
 internal import MeshCore
-public import MeshJournal
+internal import MeshJournal
 package import MeshPlacement
 
 extension Draft {

@@ -1,7 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
 package import MeshDocuments
-public import MeshJournal
+package import MeshJournal
 internal import MeshPlacement
 internal import MeshRuns
 

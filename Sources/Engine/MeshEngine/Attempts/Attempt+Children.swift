@@ -1,7 +1,7 @@
 internal import MeshAPI
-package import MeshCore
-public import MeshJournal
-public import MeshRunActors
+internal import MeshCore
+internal import MeshJournal
+internal import MeshRunActors
 internal import MeshRuns
 internal import MeshStore
 internal import Synchronization

@@ -1,8 +1,8 @@
 package import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
-public import MeshJournal
-public import MeshRunActors
+internal import MeshJournal
+internal import MeshRunActors
 package import MeshRuns
 internal import MeshStore
 internal import MeshWorkers

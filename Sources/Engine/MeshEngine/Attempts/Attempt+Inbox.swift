@@ -1,6 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
-public import MeshJournal
+internal import MeshJournal
 internal import MeshRuns
 internal import MeshStore
 internal import Synchronization

@@ -1,6 +1,6 @@
 package import MeshAPI
-public import MeshJournal
-public import MeshRunActors
+package import MeshJournal
+package import MeshRunActors
 package import MeshRuns
 internal import MeshStore
 internal import Synchronization

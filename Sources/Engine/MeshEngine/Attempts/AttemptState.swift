@@ -1,4 +1,4 @@
-public import MeshJournal
+internal import MeshJournal
 internal import MeshRuns
 
 /// The parts of an attempt that its supervisor must see at one moment, and the rules that span several of them.

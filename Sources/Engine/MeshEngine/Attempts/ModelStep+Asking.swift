@@ -1,5 +1,5 @@
-public import MeshJournal
-package import MeshRuns
+internal import MeshJournal
+internal import MeshRuns
 
 extension ModelStep {
     func ask(_ model: any ChatModel, _ request: ChatRequest) async throws -> ChatReply {

@@ -1,5 +1,5 @@
 package import MeshAPI
-public import MeshJournal
+package import MeshJournal
 package import MeshRuns
 internal import Synchronization
 

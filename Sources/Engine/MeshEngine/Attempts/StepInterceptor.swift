@@ -1,4 +1,4 @@
-public import MeshJournal
+package import MeshJournal
 package import MeshRuns
 
 /// Decides for the steps of one attempt whether they execute. A run that is part of an evaluation has one.

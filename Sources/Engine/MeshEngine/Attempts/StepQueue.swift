@@ -1,5 +1,5 @@
 internal import DequeModule
-public import MeshJournal
+internal import MeshJournal
 internal import MeshRuns
 
 /// Keeps the steps in progress within `AgentLimits.openStepsMax` for each lane. Further steps wait in order.

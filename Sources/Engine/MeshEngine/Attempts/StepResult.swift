@@ -1,4 +1,4 @@
-public import MeshJournal
+internal import MeshJournal
 internal import MeshRuns
 
 /// What the body of a step returns: a value, and its changes to files. The step's end records both, or neither.

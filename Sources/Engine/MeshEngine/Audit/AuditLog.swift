@@ -2,7 +2,7 @@ public import Logging
 public import MeshAPI
 internal import MeshCore
 public import MeshJournal
-public import MeshRunActors
+internal import MeshRunActors
 internal import MeshStore
 internal import MeshSupport
 

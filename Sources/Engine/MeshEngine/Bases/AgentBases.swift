@@ -1,8 +1,8 @@
 internal import MeshAPI
 package import MeshCore
-public import MeshJournal
+internal import MeshJournal
 package import MeshPlacement
-public import MeshRunActors
+package import MeshRunActors
 package import MeshStore
 package import MeshWorkspaces
 

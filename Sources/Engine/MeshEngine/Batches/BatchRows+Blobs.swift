@@ -1,5 +1,5 @@
-package import MeshAPI
-public import MeshJournal
+internal import MeshAPI
+package import MeshJournal
 internal import MeshRuns
 package import MeshStore
 

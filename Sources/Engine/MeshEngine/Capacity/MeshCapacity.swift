@@ -1,6 +1,6 @@
 internal import MeshAPI
-public import MeshJournal
-public import MeshRunActors
+package import MeshJournal
+internal import MeshRunActors
 package import MeshRuns
 package import MeshStore
 internal import Synchronization

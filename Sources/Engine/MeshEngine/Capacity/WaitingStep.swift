@@ -1,6 +1,6 @@
 internal import MeshAPI
-public import MeshJournal
-public import MeshRunActors
+internal import MeshJournal
+internal import MeshRunActors
 internal import MeshRuns
 
 /// A step of a durable run, as its model calls see it. While one of them waits at its gate, the run can park.

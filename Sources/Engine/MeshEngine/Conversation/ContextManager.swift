@@ -1,5 +1,5 @@
 package import MeshAPI
-public import MeshJournal
+package import MeshJournal
 package import MeshRuns
 
 /// Keeps the requests of a `Transcript` within a model's context, for agents in the daemon and for workers.

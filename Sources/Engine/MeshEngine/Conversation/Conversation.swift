@@ -1,7 +1,7 @@
 internal import MeshAPI
 package import MeshCore
-public import MeshJournal
-public import MeshRunActors
+package import MeshJournal
+package import MeshRunActors
 package import MeshRuns
 package import MeshStore
 

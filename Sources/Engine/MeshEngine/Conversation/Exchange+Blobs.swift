@@ -1,6 +1,6 @@
 internal import MeshAPI
-public import MeshJournal
-package import MeshRuns
+internal import MeshJournal
+internal import MeshRuns
 package import MeshStore
 
 extension Exchange {

@@ -1,5 +1,5 @@
 internal import MeshAPI
-public import MeshJournal
+package import MeshJournal
 package import MeshRuns
 
 /// The tool with which a model searches and reads what its requests leave out.

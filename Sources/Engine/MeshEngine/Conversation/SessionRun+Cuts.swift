@@ -1,5 +1,5 @@
 internal import MeshAPI
-public import MeshJournal
+package import MeshJournal
 internal import MeshRuns
 
 // How a turn records its cuts, and finds them again.

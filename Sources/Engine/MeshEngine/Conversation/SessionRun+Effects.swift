@@ -1,4 +1,4 @@
-public import MeshJournal
+internal import MeshJournal
 
 // The effects of the exchanges that have left a window. Each run hands their list on to the next, in its cut.
 extension SessionRun {

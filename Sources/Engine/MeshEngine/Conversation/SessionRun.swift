@@ -1,7 +1,7 @@
 package import MeshAPI
 internal import MeshCore
-public import MeshJournal
-public import MeshRunActors
+package import MeshJournal
+internal import MeshRunActors
 package import MeshRuns
 internal import MeshStore
 internal import Synchronization

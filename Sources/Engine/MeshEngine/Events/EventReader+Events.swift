@@ -1,5 +1,5 @@
 internal import MeshAPI
-public import MeshJournal
+internal import MeshJournal
 internal import MeshRuns
 
 // The events for journal entries and live items. The cursor is moved before each event is made, so that a reader can

@@ -1,5 +1,5 @@
 internal import MeshAPI
-public import MeshRunActors
+internal import MeshRunActors
 internal import MeshStore
 internal import Synchronization
 

@@ -1,6 +1,6 @@
 package import MeshAPI
 package import MeshCore
-public import MeshJournal
+internal import MeshJournal
 package import MeshWorkers
 
 /// Counts the open runs of each agent, version and deployed version.

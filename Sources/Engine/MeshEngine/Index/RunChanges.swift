@@ -1,6 +1,6 @@
 package import MeshAPI
 package import MeshCore
-public import MeshJournal
+package import MeshJournal
 
 /// A run, and when its status last changed.
 package struct RunChange: Codable, Comparable, Sendable {

@@ -1,6 +1,6 @@
 package import MeshAPI
 package import MeshCore
-public import MeshJournal
+internal import MeshJournal
 
 /// Finds the runs whose ids begin with a text, in the keys `r/ID` of their partitions.
 package struct RunIDs: PartitionQuery {

@@ -1,6 +1,6 @@
 package import MeshAPI
 package import MeshCore
-public import MeshJournal
+package import MeshJournal
 internal import MeshRuns
 internal import MeshWorkers
 

@@ -1,9 +1,9 @@
 package import MeshAPI
 package import MeshCore
-public import MeshJournal
+internal import MeshJournal
 internal import MeshMailboxes
 internal import MeshRaft
-public import MeshRunActors
+internal import MeshRunActors
 internal import MeshRuns
 internal import MeshStore
 

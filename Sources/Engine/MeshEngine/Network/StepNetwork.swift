@@ -1,6 +1,6 @@
 internal import MeshAPI
-public import MeshJournal
-public import MeshRunActors
+internal import MeshJournal
+internal import MeshRunActors
 package import MeshRuns
 internal import Synchronization
 

@@ -1,6 +1,6 @@
 package import MeshAPI
 internal import MeshCore
-public import MeshJournal
+package import MeshJournal
 internal import MeshStore
 package import MeshWorkers
 internal import Synchronization

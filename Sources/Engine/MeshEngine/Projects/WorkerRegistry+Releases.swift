@@ -1,6 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
-public import MeshJournal
+package import MeshJournal
 package import MeshPlacement
 package import MeshWorkers
 

@@ -1,6 +1,6 @@
 package import MeshAPI
-public import MeshJournal
-public import MeshRunActors
+package import MeshJournal
+internal import MeshRunActors
 internal import MeshStore
 
 extension ActorClient {

@@ -1,7 +1,7 @@
 internal import Logging
 internal import MeshAPI
-public import MeshJournal
-public import MeshRunActors
+internal import MeshJournal
+internal import MeshRunActors
 internal import MeshRuns
 internal import MeshStore
 internal import Synchronization

@@ -1,5 +1,5 @@
 internal import MeshAPI
-public import MeshJournal
+internal import MeshJournal
 internal import MeshRuns
 
 /// What one attempt of a retry knows of the earlier runs. It decides where each step belongs, and does no I/O.

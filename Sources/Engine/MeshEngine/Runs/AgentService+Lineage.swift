@@ -1,4 +1,4 @@
-public import MeshJournal
+internal import MeshJournal
 
 extension AgentService {
     package var continuations: Continuations { Continuations(service: self) }

@@ -1,7 +1,7 @@
 internal import MeshCore
-public import MeshJournal
-public import MeshRuns
-package import MeshStore
+package import MeshJournal
+package import MeshRuns
+internal import MeshStore
 internal import MeshWorkspaces
 
 extension ActorClient {

@@ -1,7 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
-public import MeshJournal
-public import MeshRunActors
+package import MeshJournal
+internal import MeshRunActors
 package import MeshRuns
 package import MeshStore
 

@@ -1,6 +1,6 @@
-public import MeshAPI
-public import MeshJournal
-public import MeshRuns
+internal import MeshAPI
+package import MeshJournal
+internal import MeshRuns
 
 extension RunView {
     /// An open run of a paused mesh or queue waits for that above all. A caller that gets no `waitingFor` gets none here.

@@ -1,5 +1,5 @@
 internal import MeshCore
-public import MeshJournal
+internal import MeshJournal
 internal import MeshWorkers
 
 /// The `RunWork` of the partitions that one node leads.

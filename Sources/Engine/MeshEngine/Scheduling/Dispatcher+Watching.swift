@@ -1,7 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
-public import MeshJournal
-public import MeshRunActors
+internal import MeshJournal
+internal import MeshRunActors
 internal import Synchronization
 
 // What the dispatcher notices by looking: new leaderships, due retries, lost attempts and cycles of waits.

@@ -1,7 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
-public import MeshJournal
-public import MeshRunActors
+internal import MeshJournal
+internal import MeshRunActors
 internal import MeshStore
 internal import Synchronization
 

@@ -2,9 +2,9 @@ internal import Logging
 internal import MeshAPI
 internal import MeshCapabilities
 internal import MeshCore
-public import MeshJournal
+internal import MeshJournal
 internal import MeshPlacement
-public import MeshRunActors
+internal import MeshRunActors
 internal import MeshRuns
 internal import MeshStore
 internal import MeshWorkers

@@ -1,6 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
-public import MeshRunActors
+internal import MeshRunActors
 internal import MeshStore
 
 /// The start of an idempotency key that names partitions. The key's run lies in one of them.

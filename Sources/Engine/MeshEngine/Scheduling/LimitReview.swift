@@ -1,7 +1,7 @@
 package import MeshAPI
-public import MeshJournal
+internal import MeshJournal
 internal import MeshPlacement
-public import MeshRunActors
+internal import MeshRunActors
 internal import MeshRuns
 internal import MeshStore
 internal import Synchronization

@@ -1,8 +1,8 @@
 internal import FoundationEssentials
 internal import MeshAPI
 package import MeshCore
-public import MeshJournal
-public import MeshRunActors
+package import MeshJournal
+internal import MeshRunActors
 internal import MeshRuns
 package import MeshStore
 package import MeshWorkspaces

@@ -1,7 +1,7 @@
 package import MeshAPI
 package import MeshCore
-public import MeshJournal
-public import MeshRunActors
+internal import MeshJournal
+package import MeshRunActors
 
 /// Which sessions to list. A field that is nil matches every session.
 package struct SessionFilter: Codable, Sendable {

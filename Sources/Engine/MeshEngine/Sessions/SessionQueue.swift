@@ -1,7 +1,7 @@
 internal import MeshAPI
 package import MeshCore
 public import MeshJournal
-public import MeshRunActors
+package import MeshRunActors
 internal import MeshStore
 
 /// Admits a new message to a session that may have an open run.

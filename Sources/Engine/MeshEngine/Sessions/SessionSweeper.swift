@@ -1,8 +1,8 @@
 internal import MeshAPI
 internal import MeshCore
-public import MeshJournal
+internal import MeshJournal
 internal import MeshPlacement
-public import MeshRunActors
+internal import MeshRunActors
 internal import MeshRuns
 internal import MeshStore
 

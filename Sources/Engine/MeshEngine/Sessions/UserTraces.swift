@@ -1,6 +1,6 @@
 package import MeshAPI
 package import MeshCore
-public import MeshJournal
+internal import MeshJournal
 
 /// Finds the actors that hold data of one end user, in the keys `eu/USER/PATH` of their partitions.
 package struct UserTraces: PartitionQuery {

@@ -1,8 +1,8 @@
 internal import Logging
 package import MeshAPI
 internal import MeshCore
-public import MeshJournal
-public import MeshRunActors
+package import MeshJournal
+package import MeshRunActors
 internal import MeshRuns
 internal import MeshStore
 

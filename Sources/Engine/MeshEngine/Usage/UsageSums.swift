@@ -1,7 +1,7 @@
 package import MeshAPI
 package import MeshCore
-public import MeshJournal
-public import MeshRunActors
+package import MeshJournal
+package import MeshRunActors
 internal import MeshRuns
 
 /// Sums the ledgers of all partitions by agent, model and key.

@@ -1,5 +1,5 @@
 internal import MeshAPI
-public import MeshJournal
+package import MeshJournal
 package import MeshWorkers
 
 /// What an agent's stored contract says about its versions.

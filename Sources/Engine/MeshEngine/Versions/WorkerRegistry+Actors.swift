@@ -1,6 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
-public import MeshJournal
+internal import MeshJournal
 internal import MeshMailboxes
 internal import MeshPlacement
 internal import MeshRuns

@@ -1,5 +1,5 @@
 internal import MeshAPI
-public import MeshJournal
+internal import MeshJournal
 internal import MeshRuns
 
 /// One `ctx.chat` of a worker between two of its frames. It lasts for one execution, since a replay sends every frame again.

@@ -1,6 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
-public import MeshJournal
+package import MeshJournal
 internal import MeshRuns
 package import MeshWorkers
 

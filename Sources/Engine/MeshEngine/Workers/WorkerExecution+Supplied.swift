@@ -1,5 +1,5 @@
 internal import MeshAPI
-public import MeshJournal
+internal import MeshJournal
 internal import MeshRuns
 
 // What a function gets of the messages that a client of a chat protocol has sent with its run.

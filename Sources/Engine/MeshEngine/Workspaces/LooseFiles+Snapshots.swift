@@ -1,8 +1,8 @@
-public import MeshJournal
-public import MeshRunActors
+internal import MeshJournal
+internal import MeshRunActors
 package import MeshRuns
 internal import MeshStore
-package import MeshWorkspaces
+internal import MeshWorkspaces
 
 extension LooseFiles {
     /// Writes the session's files. A table has no modes and may hold programs, so every file is executable.

@@ -1,7 +1,7 @@
-public import MeshJournal
+package import MeshJournal
 internal import MeshRuns
 internal import MeshStore
-package import MeshWorkspaces
+internal import MeshWorkspaces
 
 extension RecordedFiles {
     /// What the parent's step gets of this run's files: the changes to a shared workspace, or for a flow or a function

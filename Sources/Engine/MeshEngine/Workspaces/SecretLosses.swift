@@ -1,8 +1,8 @@
 internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshCore
-public import MeshJournal
-public import MeshRunActors
+internal import MeshJournal
+internal import MeshRunActors
 internal import MeshRuns
 internal import MeshStore
 internal import MeshWorkspaces

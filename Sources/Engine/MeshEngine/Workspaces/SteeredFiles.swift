@@ -1,5 +1,5 @@
 internal import MeshAPI
-public import MeshJournal
+package import MeshJournal
 internal import MeshRuns
 package import MeshStore
 package import MeshWorkspaces

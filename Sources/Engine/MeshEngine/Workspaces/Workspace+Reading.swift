@@ -1,4 +1,4 @@
-public import MeshJournal
+internal import MeshJournal
 package import MeshRuns
 package import MeshWorkspaces
 internal import Synchronization

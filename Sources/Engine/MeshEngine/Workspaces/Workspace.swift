@@ -1,6 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
-public import MeshJournal
+internal import MeshJournal
 package import MeshRuns
 internal import MeshStore
 package import MeshWorkspaces

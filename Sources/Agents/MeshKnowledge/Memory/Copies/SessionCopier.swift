@@ -4,9 +4,9 @@ internal import MeshCapabilities
 internal import MeshCore
 internal import MeshDocuments
 package import MeshEngine
-package import MeshJournal
+internal import MeshJournal
 internal import MeshMailboxes
-package import MeshRunActors
+internal import MeshRunActors
 internal import MeshRuns
 internal import MeshServices
 internal import MeshStore

@@ -1,4 +1,4 @@
-public import MeshJournal
+internal import MeshJournal
 internal import MeshRuns
 
 /// What an attempt's steps have done outside the run, before the journal shows it.

@@ -1,5 +1,5 @@
 internal import MeshAPI
-public import MeshJournal
+internal import MeshJournal
 internal import MeshRuns
 
 /// What an attempt's function has produced for the run, and whether it has ended.

@@ -1,4 +1,4 @@
-public import MeshJournal
+internal import MeshJournal
 internal import MeshRuns
 
 /// What the branches of an attempt's function wait for. It decides whether the run may park.

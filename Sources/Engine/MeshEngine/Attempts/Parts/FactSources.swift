@@ -1,5 +1,5 @@
 internal import MeshAPI
-public import MeshJournal
+internal import MeshJournal
 internal import MeshRuns
 
 /// The failures and the worker's hints from which an attempt derives the `StepFacts` of its steps.

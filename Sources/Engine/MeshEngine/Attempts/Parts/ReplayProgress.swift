@@ -1,4 +1,4 @@
-public import MeshJournal
+internal import MeshJournal
 internal import MeshRuns
 internal import MeshWorkers
 

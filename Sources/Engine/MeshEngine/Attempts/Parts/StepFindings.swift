@@ -1,4 +1,4 @@
-public import MeshJournal
+internal import MeshJournal
 internal import MeshRuns
 
 /// The findings of the steps that an attempt has executed.
