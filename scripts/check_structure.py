@@ -1,4 +1,4 @@
-"""Checks that the engine names no framework or provider.
+"""Checks that the engine names no framework or provider, that its turns never wait, and who takes an attempt's lock.
 
 It also checks that the TypeScript client imports nothing that a browser lacks, that no TypeScript files import each
 other in a circle, that no Swift code has a form that the compiler gets wrong, that planted bugs have one
@@ -25,17 +25,36 @@ FUNCTION_ALIAS = re.compile(r"typealias (\w+) =\s+(?:@\w+ )*\(.*->")
 MUTEX_CONTENT = re.compile(r"\bMutex<(.*)>")
 TASK_LOCAL_TYPE = re.compile(r"@TaskLocal\s[^:=]*:([^=\n]*)")
 COLLECTION = re.compile(r"\[[^][]*\]")
+WAITING = re.compile(r"(?m)^[^/\"\n]*\b(async|await|Task|ActorClient|MeshClient|PartitionedMesh)\b")
 TEST_IMPORT = re.compile(r"(?m)^\s*(?:from|import) (test_\w+)")
 TUPLE_TOKEN = re.compile(r"[][(){},]|\bawait\b")
 PLANTED_USE = re.compile(r"(?<!func )\bplanted\(")
 PLANTED_SITE = re.compile(r"\s*if (?:\w+\.)*planted\(\.\w+\)(?:,| \{)")
 
 
+def engine_files(*targets: str) -> Iterator[Path]:
+    for target in targets:
+        yield from files(SOURCES / "Engine" / target, "*.swift")
+
+
 def problems() -> Iterator[str]:
-    for path in files(SOURCES / "Engine/MeshEngine", "*.swift"):
-        name = path.relative_to(SOURCES)
+    for path in engine_files("MeshJournal", "MeshRunActors", "MeshEngine"):
         if found := FOREIGN.search(path.read_text()):
-            yield f"{name} names {found[0]}; move that code to a module above the engine"
+            yield f"{path.relative_to(SOURCES)} names {found[0]}; move that code to a module above the engine"
+
+
+def turns_that_wait() -> Iterator[str]:
+    for path in engine_files("MeshJournal", "MeshRunActors"):
+        if found := WAITING.search(path.read_text()):
+            yield f"{path.relative_to(SOURCES)} uses `{found[1]}`; code that may wait belongs in MeshEngine"
+
+
+def outside_uses_of_attempts() -> Iterator[str]:
+    for path in engine_files("MeshEngine"):
+        text = path.read_text()
+        uses_lock = "attempt.state." in text or ("extension Attempt " in text and "self.state." in text)
+        if uses_lock and not {"Attempts", "Replay"}.intersection(path.parts):
+            yield f"{path.relative_to(SOURCES)} takes the lock of an attempt; call a method of Attempt instead"
 
 
 def not_for_browsers() -> Iterator[str]:
@@ -125,6 +144,7 @@ def misplaced_tests() -> Iterator[str]:
 
 
 if __name__ == "__main__":
-    of_sources = problems, not_for_browsers, import_circles, tuples_that_await, misplaced_functions
-    checks = *of_sources, misspelled_bugs, legacy_folders, imported_tests, misplaced_tests
+    of_engine = problems, turns_that_wait, outside_uses_of_attempts
+    of_sources = not_for_browsers, import_circles, tuples_that_await, misplaced_functions
+    checks = *of_sources, *of_engine, misspelled_bugs, legacy_folders, imported_tests, misplaced_tests
     sys.exit("\n".join(problem for check in checks for problem in check()) or None)
