@@ -2,7 +2,7 @@
 public struct ActorError: Error, CustomStringConvertible {
     /// The kinds of failure.
     public enum Code: String, Sendable {
-        /// The actor or its system has stopped.
+        /// The actor or its system has stopped, or the turn has ended.
         case stopped
         /// The mailbox has no room.
         case mailboxFull = "mailbox_full"

@@ -131,33 +131,12 @@ private final class Turns: FrameSink {
     }
 }
 
-private func call(_ method: String, _ arguments: JSONValue = [:]) -> JSONValue {
-    ["$method": .string(method), "args": arguments]
-}
 private func act(_ deed: String) -> JSONValue { call("act", ["deed": .string(deed)]) }
 
-private func frame(
-    _ body: JSONValue, kind: String = "ask", callback: JSONValue? = nil, state: JSONValue? = nil,
-    with fields: [String: JSONValue] = [:]
-)
-    -> [UInt8]
-{
-    var message: [String: JSONValue] = ["id": "m", "kind": .string(kind), "body": body, "timer": "t"]
-    message["callback"] = callback
-    var frame: [String: JSONValue] = ["type": "turn", "id": 7, "message": .object(message)]
-    frame["state"] = state
-    return Array(JSONValue.object(frame.merging(fields) { $1 }).json.utf8)
-}
-
-extension Activation {
-    fileprivate mutating func take(_ frame: [UInt8]) async throws -> JSONValue {
-        try JSONDecoder().decode(JSONValue.self, from: Data(try await self.answer(turn: frame)))
-    }
-}
-
-/// The answer frame of a first turn.
+/// The answer frame of a first turn. The `newer` versions are compatible.
 private func first(_ frame: [UInt8], newer: [String] = []) async throws -> JSONValue {
-    var activation = try ServedActor(typed: Purse()).activate("/purses/ann", newer)
+    var activation = try ServedActor(typed: Purse()).activate(
+        "/purses/ann", NewerVersions(all: newer, compatible: newer))
     return try await activation.take(frame)
 }
 
@@ -222,7 +201,7 @@ struct TypedActorTests {
 
     @Test("only a refusal is final, and a failed turn leaves the state")
     func failures() async throws {
-        var purse = try ServedActor(typed: Purse()).activate("/purses/ann", [])
+        var purse = try ServedActor(typed: Purse()).activate("/purses/ann", NewerVersions())
         let refusal: JSONValue = [
             "code": "no_funds", "message": "too low", "hint": "pay in", "details": ["short": 1], "final": true,
         ]
@@ -244,7 +223,7 @@ struct TypedActorTests {
 
     @Test("each field is one key, and unknown keys stay")
     func state() async throws {
-        var purse = try ServedActor(typed: Purse()).activate("/purses/ann", [])
+        var purse = try ServedActor(typed: Purse()).activate("/purses/ann", NewerVersions())
         #expect(try await purse.take(frame(call("add", ["amount": 0])))["set"] == nil)
         let add = call("add", ["amount": 2])
         #expect(
@@ -257,12 +236,21 @@ struct TypedActorTests {
         #expect(deleted?.sorted() == ["$version", "balance", "extra", "owner", "rate"])
     }
 
-    @Test("the state of an older version migrates, and that of a newer one does not")
+    @Test("the state of an older version migrates, and that of a compatible newer one does not")
     func migration() async throws {
         let turn = frame(call("add", ["amount": 1]), state: ["$version": "3", "cents": 5, "owner": "bob", "rate": 2])
         let (older, newer) = (try await first(turn), try await first(turn, newer: ["3"]))
         #expect(older["set"] == ["balance": 6, "$version": "2"] && older["delete"] == ["cents"])
         #expect(newer["set"] == ["balance": 1] && newer["delete"] == nil)
+    }
+
+    @Test("no method runs on a state that a newer version has migrated", arguments: ["add", "look", "absent"])
+    func newerState(method: String) async throws {
+        let versions = NewerVersions(["newer_versions": ["3", "4"], "compatible_versions": ["3"]])
+        var purse = try ServedActor(typed: Purse()).activate("/purses/ann", versions)
+        let answer = try await purse.take(frame(call(method), state: ["$version": "4", "cents": 5]))
+        #expect(answer["answer"]?["error"]?["code"] == "newer_state" && answer["answer"]?["error"]?["final"] == false)
+        #expect(purse.hasFaulted && answer["set"] == nil)
     }
 
     @Test("a state that does not fit after a rollback names the version that has stored it")
@@ -321,7 +309,7 @@ struct TypedActorTests {
     func virtualActors() async throws {
         let actor = try ServedActor(virtual: AnyVirtualActor(Plain()))
         #expect(actor.contract["timeout_ms"] == 2_000 && actor.contract["retry"] == nil)
-        var plain = try actor.activate("/purses/ann", [])
+        var plain = try actor.activate("/purses/ann", NewerVersions())
         let fault: JSONValue = [
             "code": "handler_error", "message": "it broke; fix it", "hint": "fix it", "details": ["part": 7],
             "final": false,
@@ -348,7 +336,7 @@ struct TypedActorTests {
         "a read-only method is refused whatever it changes",
         arguments: ["overflow", "disown", "delete", "send", "time", "start"])
     func readOnly(deed: String) async throws {
-        var purse = try ServedActor(typed: Purse()).activate("/purses/ann", [])
+        var purse = try ServedActor(typed: Purse()).activate("/purses/ann", NewerVersions())
         let look = frame(call("look", ["deed": .string(deed)]), state: ["$version": "2", "balance": 3])
         let error = try #require(try await purse.take(look)["answer"]?["error"])
         #expect(error["code"] == "read_only" && error["final"] == true)
@@ -362,7 +350,7 @@ struct TypedActorTests {
         for state in [[:], ["$version": "2", "rate": 2], ["$version": "3"]] as [JSONValue] {
             #expect(try await first(frame(call("look"), state: state), newer: ["3"]) == read)
         }
-        var purse = try ServedActor(typed: Purse()).activate("/purses/ann", [])
+        var purse = try ServedActor(typed: Purse()).activate("/purses/ann", NewerVersions())
         let migrated = try await purse.take(frame(call("look"), state: ["cents": 0]))
         #expect(migrated["set"] == ["balance": 0, "$version": "2"] && migrated["delete"] == ["cents"])
         #expect(try await purse.take(frame(call("look"))) == read)

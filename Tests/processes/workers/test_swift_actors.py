@@ -110,6 +110,18 @@ class SwiftActors(AgentCase):
         self.assertEqual([each["name"] for each in order["methods"] if each.get("readonly")], ["peek"])
         self.assertIn("note, peek (read-only)", self.node.command("actors", "types").stdout)
 
+    def test_a_generated_default_stays_once_a_read_has_shown_it(self) -> None:
+        shown = self.call("/vaults/1", "identify")
+        self.assertEqual(self.call("/vaults/1", "identify"), shown)
+        self.wait_state("/vaults/1", id=shown)
+
+    def test_a_state_is_stored_exactly_or_not_at_all(self) -> None:
+        digits = "12345678901234567890.12345"
+        response = self.node.request("POST", "/v1/call/vaults/2?method=store", f'{{"amount": {digits}}}')
+        self.assertEqual(response.json, digits)
+        self.assertIn("'limit' comes back changed", json.dumps(self.call("/vaults/2", "unlimit", 502)))
+        self.assertEqual(self.call("/vaults/2", "store", amount=0), digits)
+
     def test_an_actor_hears_from_a_python_actor(self) -> None:
         for count in 3, 99:
             self.call("/orders/1", "reserve", item="green tea/é", count=count)

@@ -71,12 +71,13 @@ extension ActorCall {
         return name
     }
 
-    func arguments() throws -> ExactJSON {
-        let what = "the call of \(Self.name)"
-        let arguments = try ExactJSON(self, as: what)
+    func arguments(isChecked: Bool = true) throws -> ExactJSON {
+        var what: String { "the call of \(Self.name)" }
+        let arguments = try ExactJSON(unchecked: self, as: what)
         guard arguments.object != nil else {
             throw AgentError(.invalidArgument, "\(what) is not encoded as an object", hint: "make it a struct")
         }
+        if isChecked { try arguments.check(isFormOf: self, as: what) }
         return arguments
     }
 

@@ -13,10 +13,11 @@ enum DerivedSchema {
     }
 
     /// No field is required, since the initial state supplies those that are not stored.
-    static func ofState<Value: Decodable>(_ type: Value.Type) -> ExactJSON {
-        let probe = Probe(inside: [type])
-        _ = try? Value(from: probe)
-        return ["type": "object", "properties": .object(probe.properties)]
+    static func ofState<Value: Decodable>(_ type: Value.Type, initial: JSONObject) -> ExactJSON {
+        let probe = Probe(inside: [type], initial: .object(initial))
+        var schema = probe.schema(of: type).schema
+        schema["required"] = nil
+        return .object(schema)
     }
 
     /// The first of `names` that is none of the type's coding keys.
@@ -45,33 +46,60 @@ private final class Probe: Decoder {
     private var required: [ExactJSON] = []
     var optional: Set<String> = []
     var takesAnyKey = false
+    /// Set within a state: its initial value at this place, or null. It supplies the samples that cannot be guessed.
+    private let initial: ExactJSON?
+    /// Without optional fields, a decoder goes on to the keys that it falls back to.
+    var hasOptionals = true
 
-    init(inside outer: [Any.Type], readsFields: Bool = true) { (self.outer, self.readsFields) = (outer, readsFields) }
+    init(inside outer: [Any.Type], readsFields: Bool = true, initial: ExactJSON? = nil) {
+        (self.outer, self.readsFields, self.initial) = (outer, readsFields, initial)
+    }
 
     var objectSchema: Frame {
         ["type": "object", "properties": .object(self.properties), "required": .array(self.required)]
     }
 
-    static func describe<Value: Decodable>(_ type: Value.Type, inside outer: [Any.Type])
+    /// Within a state, `x-reads` has the further keys that the type reads, so that the node takes none for dropped.
+    func schema<Value: Decodable>(of type: Value.Type) -> (schema: Frame, sample: Value?) {
+        let sample = try? Value(from: self)
+        var schema = self.objectSchema
+        guard self.initial != nil else { return (schema, sample) }
+        let fallback = Probe(inside: self.outer)
+        fallback.hasOptionals = false
+        _ = try? Value(from: fallback)
+        let aliases = fallback.optional.union(fallback.properties.keys).subtracting(self.properties.keys).sorted()
+        if !aliases.isEmpty { schema["x-reads"] = .array(aliases.map(ExactJSON.string)) }
+        if sample == nil || self.takesAnyKey { schema["x-reads"] = true }
+        return (schema, sample)
+    }
+
+    static func describe<Value: Decodable>(_ type: Value.Type, inside outer: [Any.Type], initial: ExactJSON? = nil)
         -> (schema: ExactJSON, sample: Value?)
     {
-        let sample = self.samples.lazy.compactMap { try? JSON.decode(type, from: $0.utf8) }.first
+        let sample = (self.samples + (initial.map { [$0.json] } ?? [])).lazy.compactMap {
+            try? JSON.decode(type, from: $0.utf8)
+        }.first
         guard outer.count < self.depthMax, !outer.contains(where: { $0 == type }) else { return ([:], sample) }
         if let list = type as? any DecodableList.Type {
-            return (["type": "array", "items": list.items(inside: outer)], sample)
+            return (
+                [
+                    "type": "array",
+                    "items": list.items(inside: outer, initial: initial.map { $0.array?.first ?? .null }),
+                ], sample
+            )
         }
         if let cases = (type as? any (CaseIterable & RawRepresentable & Encodable).Type)?.encodedCases,
             let first = cases.first
         {
             return (["enum": .array(cases)], try? JSON.decode(type, from: JSON.encode(first)))
         }
-        let probe = Probe(inside: outer + [type])
-        let value = try? Value(from: probe)
-        return (probe.keyType == nil ? .schema(of: type) : .object(probe.objectSchema), value ?? sample)
+        let probe = Probe(inside: outer + [type], initial: initial)
+        let (schema, value) = probe.schema(of: type)
+        return (probe.keyType == nil ? .schema(of: type) : .object(schema), value ?? sample)
     }
 
     func record<Value: Decodable>(_ type: Value.Type, as name: String) -> Value? {
-        let (schema, sample) = Self.describe(type, inside: self.outer)
+        let (schema, sample) = Self.describe(type, inside: self.outer, initial: self.initial.map { $0[name] ?? .null })
         let isOptional = self.optional.contains(name)
         if !isOptional, self.properties[name] == nil { self.required.append(.string(name)) }
         self.properties[name] = isOptional && schema != [:] ? ["anyOf": [schema, ["type": "null"]]] : schema
@@ -100,7 +128,7 @@ private struct Fields<Key: CodingKey>: KeyedDecodingContainerProtocol {
     /// `decodeIfPresent` begins with this question.
     func contains(_ key: Key) -> Bool {
         self.probe.optional.insert(key.stringValue)
-        return true
+        return self.probe.hasOptionals
     }
 
     func decodeNil(forKey key: Key) -> Bool { !self.contains(key) }
@@ -111,8 +139,7 @@ private struct Fields<Key: CodingKey>: KeyedDecodingContainerProtocol {
     }
 
     func decodeIfPresent<Value: Decodable>(_ type: Value.Type, forKey key: Key) -> Value? {
-        self.probe.optional.insert(key.stringValue)
-        return self.probe.record(type, as: key.stringValue)
+        self.contains(key) ? self.probe.record(type, as: key.stringValue) : nil
     }
 
     func nestedContainer<Nested>(keyedBy: Nested.Type, forKey: Key) throws -> KeyedDecodingContainer<Nested> {
@@ -124,11 +151,11 @@ private struct Fields<Key: CodingKey>: KeyedDecodingContainerProtocol {
     func superDecoder(forKey: Key) throws -> any Decoder { throw Probe.Opaque() }
 }
 
-private protocol DecodableList { static func items(inside outer: [Any.Type]) -> ExactJSON }
+private protocol DecodableList { static func items(inside outer: [Any.Type], initial: ExactJSON?) -> ExactJSON }
 
 extension Array: DecodableList where Element: Decodable {
-    fileprivate static func items(inside outer: [Any.Type]) -> ExactJSON {
-        Probe.describe(Element.self, inside: outer).schema
+    fileprivate static func items(inside outer: [Any.Type], initial: ExactJSON?) -> ExactJSON {
+        Probe.describe(Element.self, inside: outer, initial: initial).schema
     }
 }
 

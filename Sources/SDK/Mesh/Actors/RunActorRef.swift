@@ -29,29 +29,33 @@ public struct RunActorRef<Actor>: Sendable {
     /// Calls a method, and returns its reply. A refusal is thrown as an `AgentError` with its code.
     @discardableResult
     public func ask<Call: ActorCall<Actor>>(_ call: Call, timeout: Duration? = nil) async throws -> Call.Reply {
-        try await self.send(call.arguments(), method: Call.checkedName(), waits: true, timeout: timeout)
+        try await self.send(
+            call, as: call.arguments(isChecked: false), method: Call.checkedName(), waits: true, timeout: timeout)
     }
 
     /// Sends a call, and returns once it is recorded.
     public func tell<Call: ActorCall<Actor>>(_ call: Call, after delay: Duration? = nil) async throws {
-        let _: NoReply = try await self.send(call.arguments(), method: Call.checkedName(), waits: false, delay: delay)
+        let _: NoReply = try await self.send(
+            call, as: call.arguments(isChecked: false), method: Call.checkedName(), waits: false, delay: delay)
     }
 
     /// Sends a message to a virtual actor, and returns its reply.
     @discardableResult
     public func ask(_ message: Actor.Message, timeout: Duration? = nil) async throws -> Actor.Reply
     where Actor: VirtualActor {
-        try await self.send(ExactJSON(message, as: "the message"), method: nil, waits: true, timeout: timeout)
+        try await self.send(
+            message, as: ExactJSON(unchecked: message, as: "the message"), method: nil, waits: true, timeout: timeout)
     }
 
     /// Sends a message to a virtual actor, and returns once it is recorded.
     public func tell(_ message: Actor.Message, after delay: Duration? = nil) async throws where Actor: VirtualActor {
         let _: NoReply = try await self.send(
-            ExactJSON(message, as: "the message"), method: nil, waits: false, delay: delay)
+            message, as: ExactJSON(unchecked: message, as: "the message"), method: nil, waits: false, delay: delay)
     }
 
     private func send<Reply: Decodable>(
-        _ arguments: ExactJSON, method: String?, waits: Bool, timeout: Duration? = nil, delay: Duration? = nil
+        _ value: some Encodable, as arguments: ExactJSON, method: String?, waits: Bool, timeout: Duration? = nil,
+        delay: Duration? = nil
     ) async throws -> Reply {
         // Each try of that step would send the message again, and a replay would skip it.
         guard StateChanges.step == nil else {
@@ -65,6 +69,7 @@ public struct RunActorRef<Actor>: Sendable {
         try arguments.checkSize(as: "the message to \(self.path)")
         let name = method ?? "actor"
         let key = self.run.key(name)
+        if worker.isNew(key) { try arguments.check(isFormOf: value, as: "the message to \(self.path)") }
         var call = MeshRuns.ActorCall(name: name, path: self.path, method: method, arguments: arguments)
         call.waits = waits
         call.timeout = timeout?.timerMilliseconds

@@ -49,59 +49,79 @@ struct TypedTurn: Decodable {
 
 /// One active path of a typed actor, with the worker's copy of its stored keys.
 struct TypedActivation<Actor: TypedActor>: Activation {
+    private struct Outcome {
+        var answer: Frame
+        /// The keys that are stored once the answer commits. Nil leaves them as they are.
+        var keys: JSONObject?
+        var decoded: Actor.State?
+        var isRead = false
+    }
+
     let actor: Actor
     let table: MethodTable<Actor>
     let path: String
     let keys: [String]
-    let newerVersions: [String]
+    let newerVersions: NewerVersions
     var stored = JSONObject()
+    /// What `stored` decodes to, if the last turn has checked that. No turn has had this value yet.
+    var decoded: Actor.State?
     var hasFaulted = false
 
     mutating func answer(turn frame: [UInt8]) async throws -> [UInt8] {
         let turn = try JSON.decode(TypedTurn.self, from: frame)
-        if let state = turn.state?.object { self.stored = state }
+        if let state = turn.state?.object { (self.stored, self.decoded) = (state, nil) }
         self.hasFaulted = false
         do {
-            let (answer, keys) = try await TypedTurn.$isExecuting.withValue(true) {
+            let outcome = try await TypedTurn.$isExecuting.withValue(true) {
                 try await self.execute(turn.message, runSeed: turn.runSeed ?? turn.message.id)
             }
-            var frame: Frame = ["type": "answer", "id": turn.id, "answer": .object(answer)]
-            let changed = keys.filter { !$0.value.hasSameBytes(as: self.stored[$0.key]) }
-            let deleted = self.stored.keys.filter { keys[$0] == nil }
-            frame["set"] = changed.isEmpty ? nil : .object(changed)
-            frame["delete"] = deleted.isEmpty ? nil : .array(deleted.map(ExactJSON.string))
+            var frame: Frame = ["type": "answer", "id": turn.id, "answer": .object(outcome.answer)]
+            if let keys = outcome.keys { self.addChanges(to: &frame, storing: keys, isRead: outcome.isRead) }
             let bytes = JSON.encode(frame)
             guard bytes.count <= AnyVirtualActor.Activation.answerBytesMax else {
                 throw AgentError(
                     .tooLarge, "the turn's answer has \(bytes.count) bytes",
                     hint: "reply less, or change less in one turn")
             }
-            self.stored = keys
+            (self.stored, self.decoded) = (outcome.keys ?? self.stored, outcome.decoded)
             return bytes
         } catch {
+            self.decoded = nil
             self.hasFaulted = !(error is ActorRefusal)
             return TurnError(error).frame(activation: turn.id, message: turn.message.id)
         }
     }
 
-    /// Returns the answer, and the keys that are stored once it commits.
-    private func execute(_ message: TypedTurn.Message, runSeed: String) async throws -> (
-        answer: Frame, keys: JSONObject
-    ) {
+    private func addChanges(to frame: inout Frame, storing keys: JSONObject, isRead: Bool) {
+        var changed = keys.filter { !$0.value.isIdentical(to: self.stored[$0.key]) }
+        var deleted = self.stored.keys.filter { keys[$0] == nil }
+        // The node takes changes from a read only if they name the version.
+        if isRead, !changed.isEmpty || !deleted.isEmpty {
+            changed[versionKey] = keys[versionKey]
+            if keys[versionKey] == nil { deleted.append(versionKey) }
+        }
+        frame["set"] = changed.isEmpty ? nil : .object(changed)
+        frame["delete"] = deleted.isEmpty ? nil : .array(deleted.map(ExactJSON.string))
+    }
+
+    private func execute(_ message: TypedTurn.Message, runSeed: String) async throws -> Outcome {
+        try self.newerVersions.check(self.stored, at: self.path, own: Actor.version)
         var answer: Frame = ["id": .string(message.id)]
         let body = message.body ?? .null
         let call: (any ActorMethod)?
         switch message.kind {
         case "timer": call = try self.table.ownCall(body)
         case "reply", "failure":
-            guard let callback = message.callback else { return (answer, self.stored) }
+            guard let callback = message.callback else { return Outcome(answer: answer) }
             call = try self.table.ownCall(callback)
         default: call = body["$method"] == nil ? nil : try self.table.listedCall(body)
         }
-        let state = try StoredState(self.stored, of: self.actor, newerVersions: self.newerVersions)
+        let state = try StoredState(
+            self.stored, decoded: self.decoded, of: self.actor, newerVersions: self.newerVersions.all)
         var context = Actor.Context(
-            actor: self.actor, path: self.path, keys: self.keys, state: state.value, table: self.table,
-            message: message, runSeed: runSeed)
+            actor: self.actor, path: self.path, keys: self.keys, state: state.value, initial: state.initial,
+            table: self.table, message: message, runSeed: runSeed)
+        defer { context.lifetime.end() }
         if let call {
             let failure = context.error
             do { answer["reply"] = try await call.reply(in: &context) } catch let error as AgentError {
@@ -115,17 +135,18 @@ struct TypedActivation<Actor: TypedActor>: Activation {
         }
         let effects = context.effects
         if let method = call.map({ type(of: $0) }), method.isReadOnly {
-            if let deed = try effects.summary ?? (state.differs(from: context.state) ? "changed the state" : nil) {
+            if let deed = effects.summary ?? (state.differs(from: context.state) ? "changed the state" : nil) {
                 throw ActorRefusal(
                     "read_only", "\(method.name) of \(self.path) is read-only, but has \(deed)",
                     hint: "remove isReadOnly, or move the change to another method")
             }
-            return (answer, state.migratedKeys ?? self.stored)
+            return Outcome(answer: answer, keys: state.loadedKeys, isRead: true)
         }
         let timers = effects.timers.sorted { $0.key < $1.key }.map(\.value)
         for (name, list) in ["send": effects.sends, "start": effects.starts, "timers": timers] where !list.isEmpty {
             answer[name] = .array(list)
         }
-        return (answer, try state.keys(after: context.state, isDeleted: effects.deletesState))
+        let (keys, decoded) = try state.keys(after: context.state, isDeleted: effects.deletesState)
+        return Outcome(answer: answer, keys: keys, decoded: decoded)
     }
 }

@@ -38,6 +38,8 @@ public protocol TypedActor: ActorInterface, Sendable {
     associatedtype Methods: Sequence
     /// A list of types that conform to ``ActorMethod``.
     associatedtype PrivateMethods: Sequence = [any ActorMethod.Type]
+    /// What `migrate` returns, which tells whether the actor has one. It is inferred.
+    associatedtype Migration = NoMigration
     /// The context of this type of actor.
     typealias Context = TypedActorContext<Self>
 
@@ -53,6 +55,8 @@ public protocol TypedActor: ActorInterface, Sendable {
     static var description: String { get }
     /// The version of its code, or an empty text. Actors move to the newest version between turns.
     static var version: String { get }
+    /// Whether the version before this one may go on with the states that this one has migrated, after a rollback.
+    static var isRollbackSafe: Bool { get }
     /// The time limit of a turn, and its retries.
     static var turnPolicy: TurnPolicy { get }
     /// Whether everyone who may call the actor may also watch its state. Otherwise only an admin may.
@@ -61,10 +65,14 @@ public protocol TypedActor: ActorInterface, Sendable {
     static var mailboxLimit: Int { get }
 
     /// Converts the keys that an older version has stored. The result commits with the first turn on this version.
-    func migrate(_ state: inout [String: JSONValue], from version: String?) throws
+    @discardableResult
+    func migrate(_ state: inout [String: JSONValue], from version: String?) throws -> Migration
     /// Handles a message that calls no method, such as one that was sent before the actor had methods.
     func receive(_ body: JSONValue, context: inout TypedActorContext<Self>) async throws -> JSONValue
 }
+
+/// Marks a ``TypedActor`` that has no `migrate` of its own.
+public struct NoMigration: Sendable {}
 
 extension TypedActor {
     /// None.
@@ -75,6 +83,8 @@ extension TypedActor {
     public static var description: String { "" }
     /// No version.
     public static var version: String { "" }
+    /// False.
+    public static var isRollbackSafe: Bool { false }
     /// 30 s for a turn, and ten tries.
     public static var turnPolicy: TurnPolicy { TurnPolicy() }
     /// False.
@@ -83,7 +93,12 @@ extension TypedActor {
     public static var mailboxLimit: Int { 10_000 }
 
     /// Changes nothing.
-    public func migrate(_ state: inout [String: JSONValue], from version: String?) throws {}
+    @discardableResult
+    public func migrate(_ state: inout [String: JSONValue], from version: String?) throws -> NoMigration {
+        NoMigration()
+    }
+
+    static var migrates: Bool { Migration.self != NoMigration.self }
 
     /// Refuses the message with `unknown_method`.
     public func receive(_ body: JSONValue, context: inout TypedActorContext<Self>) async throws -> JSONValue {

@@ -13,8 +13,13 @@ public struct TypedActorContext<Actor: TypedActor>: Sendable {
     /// The values of the pattern's placeholders, in order and decoded.
     public let keys: [String]
     /// The state of this path.
-    public var state: Actor.State
+    public var state: Actor.State {
+        didSet { self.lifetime.logIfEnded(at: self.path) }
+    }
 
+    /// The fields of the initial state, as this turn has drawn them.
+    let initial: JSONObject
+    let lifetime = TurnLifetime()
     let table: MethodTable<Actor>
     let message: TypedTurn.Message
     /// The ids of its runs derive from it.
@@ -40,7 +45,7 @@ public struct TypedActorContext<Actor: TypedActor>: Sendable {
 
     /// Deletes all stored keys, so that the path has the initial state again.
     public mutating func deleteState() {
-        self.state = Actor.initialState
+        self.state = (try? decodeState([:], over: self.initial)) ?? Actor.initialState
         self.effects.deletesState = true
     }
 
@@ -69,6 +74,7 @@ public struct TypedActorContext<Actor: TypedActor>: Sendable {
         expiresAfter expiry: Duration? = nil, onReply: (any ActorCall<Actor>)? = nil,
         onError: (any ActorCall<Actor>)? = nil
     ) throws {
+        try self.lifetime.check(at: self.path)
         try Self.address { try PathPattern.check(path: path) }
         var send = try self.callbacks(onReply, onError)
         send["to"] = .string(path)
@@ -86,6 +92,7 @@ public struct TypedActorContext<Actor: TypedActor>: Sendable {
         _ agent: Root, _ input: Root.Input, session: String? = nil, onReply: (any ActorCall<Actor>)? = nil,
         onError: (any ActorCall<Actor>)? = nil
     ) throws -> String {
+        try self.lifetime.check(at: self.path)
         try requireName(of: agent)
         try AgentTable.check(name: agent.name)
         var start = try self.callbacks(onReply, onError)
@@ -132,10 +139,14 @@ public struct TypedActorContext<Actor: TypedActor>: Sendable {
     }
 
     /// Cancels a timer, if there is one of this name.
-    public mutating func cancelTimer(_ name: String) { try? self.set(name, ["cancel": true], replace: true) }
+    public mutating func cancelTimer(_ name: String) {
+        self.lifetime.logIfEnded(at: self.path)
+        try? self.set(name, ["cancel": true], replace: true)
+    }
 
     /// An answer has one entry for each name, so an earlier change of this turn is settled here.
     private mutating func set(_ text: String, _ fields: Frame, replace: Bool) throws {
+        try self.lifetime.check(at: self.path)
         let name = try TimerName(text, at: self.path)
         var timer = fields
         timer["name"] = .string(text)

@@ -45,9 +45,11 @@ public struct TypedActorRef<Actor: ActorInterface>: Sendable {
         StateSequence(path: self.path, client: self.client, initialState: initialState)
     }
 
-    /// The current state and later ones, which may skip some.
+    /// The current state and later ones, which may skip some. A state that needs migrating throws `unmigrated_state`.
     public func watch() -> StateSequence<Actor.State> where Actor: TypedActor {
-        self.watch(initialState: Actor.initialState)
+        var states = self.watch(initialState: Actor.initialState)
+        states.check = { [path] in try StoredState<Actor>.checkIsMigrated($0, version: $1, at: path) }
+        return states
     }
 
     private func request<Call: ActorCall>(_ verb: String, _ call: Call) throws -> NodeAPI.Request {
@@ -61,6 +63,7 @@ public struct StateSequence<State: Codable & Sendable>: AsyncSequence, Sendable 
     public struct AsyncIterator: AsyncIteratorProtocol {
         fileprivate var events: ResumableEvents
         fileprivate let initialState: State
+        fileprivate let check: @Sendable (JSONObject, _ version: ExactJSON?) throws -> Void
         fileprivate var version: String?
 
         /// Waits for a state with another version than the last.
@@ -71,10 +74,12 @@ public struct StateSequence<State: Codable & Sendable>: AsyncSequence, Sendable 
                 guard let event = try await self.events.next()?.last(where: { $0.kind == "state" }),
                     exchange(&self.version, with: event.id) != event.id
                 else { continue }
-                guard let keys = (try? JSON.decode(ExactJSON.self, from: event.data))?["state"]?.object else {
+                guard let json = try? JSON.decode(ExactJSON.self, from: event.data), let keys = json["state"]?.object
+                else {
                     throw AgentError(.invalidResponse, "the node sent an event without a state")
                 }
-                return try decodeState(keys, over: self.initialState)
+                try self.check(keys, json["code_version"])
+                return try decodeState(keys, over: fields(of: self.initialState)) as State
             }
         }
     }
@@ -82,12 +87,13 @@ public struct StateSequence<State: Codable & Sendable>: AsyncSequence, Sendable 
     fileprivate let path: String
     fileprivate let client: NodeClient
     fileprivate let initialState: State
+    fileprivate var check: @Sendable (JSONObject, _ version: ExactJSON?) throws -> Void = { _, _ in }
 
     /// Starts reading.
     public func makeAsyncIterator() -> AsyncIterator {
         let events = ResumableEvents(
             "/v1/watch\(self.path)", after: "", from: self.client.failover, retryTime: NodeClient.retryTime,
             outageMax: NodeClient.retryTime)
-        return AsyncIterator(events: events, initialState: self.initialState)
+        return AsyncIterator(events: events, initialState: self.initialState, check: self.check)
     }
 }

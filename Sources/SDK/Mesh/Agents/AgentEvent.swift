@@ -57,7 +57,7 @@ public struct AgentEvent: Sendable {
     /// The name of the agent that called it; nil for the root.
     public var parentAgent: String? { self.origin.parentAgent }
     /// The event's value as JSON, or null if it cannot be encoded.
-    public var data: JSONValue { JSONValue((try? ExactJSON(self.payload, as: "")) ?? .null) }
+    public var data: JSONValue { JSONValue((try? ExactJSON(unchecked: self.payload, as: "")) ?? .null) }
 
     /// The event's value. In one process, a value that has this type is returned without a conversion.
     public func value<Value: Decodable>(as type: Value.Type = Value.self) throws(AgentError) -> Value {

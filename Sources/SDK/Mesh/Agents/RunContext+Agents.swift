@@ -21,7 +21,7 @@ extension RunContext {
 
     func identity(of name: String, input: Payload?) throws(AgentError) -> StepIdentity {
         guard let input else { return self.start(name) }
-        return self.start(name, input: try ExactJSON(input, as: "the input of the step \(name)"))
+        return self.start(name, input: try ExactJSON(unchecked: input, as: "the input of the step \(name)"))
     }
 
     /// Sends a `progress` event to the run's readers. It is not recorded.

@@ -62,7 +62,7 @@ final class LocalRun: AgentHost, StepOutput {
     private var undoesAll: Bool { self.undoesOnFailure.load(ordering: .relaxed) }
     var session: String? { nil }
     var worker: WorkerRun? { nil }
-    var input: ExactJSON { (try? ExactJSON(self.payload, as: "")) ?? .null }
+    var input: ExactJSON { (try? ExactJSON(unchecked: self.payload, as: "")) ?? .null }
     /// Nothing is replayed, so a canceled branch may stop at once.
     var isOver: Bool { Task.isCancelled }
 
@@ -108,7 +108,7 @@ final class LocalRun: AgentHost, StepOutput {
                 self.state.withLock { $0 = State(generation: $0.generation + 1) }
                 let what = "the next input of \(self.agent)"
                 input = try convert(next.input, code: .invalidInput, as: what)
-                run = RunContext(self, input: try ExactJSON(input, as: what))
+                run = RunContext(self, input: try ExactJSON(unchecked: input, as: what))
                 await Task.yield()
                 try Task.checkCancellation()
             }

@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshActors
 
 /// What the package computes with. It keeps the order of keys and the digits of numbers, which needs other cases than
 /// the ones that users of `JSONValue` switch over.
@@ -85,6 +86,11 @@ extension JSONValue {
         case .object(let members): .object(members.mapValues(\.exact))
         }
     }
+}
+
+/// JSON does not tell `.number(2)` from `.integer(2)`.
+extension JSONValue: ComparedByForm {
+    package var comparedForm: AnyHashable { self.exact }
 }
 
 extension JSONValue: Codable {

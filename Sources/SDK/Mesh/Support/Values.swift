@@ -1,21 +1,51 @@
 internal import MeshAPI
+internal import MeshActors
 internal import MeshRuns
 
 /// A value on its way between agents. It becomes JSON only where it must.
 typealias Payload = any Encodable & Sendable
 
 extension ExactJSON {
-    /// The JSON form of a user's value, whose encoder may throw.
+    /// The JSON form of a user's value, if it decodes to the same value.
     init(_ value: some Encodable, as what: @autoclosure () -> String) throws(AgentError) {
+        try self.init(unchecked: value, as: what())
+        try self.check(isFormOf: value, as: what())
+    }
+
+    /// The JSON form of a user's value that is only shown or compared. Its encoder may throw.
+    init<Value: Encodable>(unchecked value: Value, as what: @autoclosure () -> String) throws(AgentError) {
         switch value {
         case let value as ExactJSON: self = value
         case let value as JSONValue: self = value.exact
         case let value as String: self = .string(value)
         default:
             do { self = try JSON.decode(from: JSON.encode(checking: value)) } catch {
-                throw AgentError(.invalidValue, "\(what()) cannot be encoded as JSON: \(error)")
+                var reason = "\(error)"
+                if case EncodingError.invalidValue(_, let context) = error,
+                    context.debugDescription.hasPrefix("JSON has no")
+                {
+                    // The value encodes, with a text in place of the number.
+                    let path = (try? JSON.decode(ExactJSON.self, from: JSON.encode(value)))?.pathOfNonFinite ?? []
+                    reason =
+                        context.debugDescription
+                        + (path.isEmpty ? "" : ", which is in '\(path.joined(separator: "."))'")
+                }
+                throw AgentError(.invalidValue, "\(what()) cannot be encoded as JSON: \(reason)")
             }
         }
+    }
+
+    /// Throws unless this JSON decodes to `value`.
+    func check<Value: Encodable>(isFormOf value: Value, as what: @autoclosure () -> String) throws(AgentError) {
+        guard Value.self != ExactJSON.self, Value.self != JSONValue.self else { return }
+        try readBack(value, as: what()) { try JSON.decode($0, from: JSON.encode(self)) }
+    }
+
+    private var pathOfNonFinite: [String]? {
+        if let text = self.string { return ["NaN", "Infinity", "-Infinity"].contains(text) ? [] : nil }
+        let children = self.object.map(Array.init) ?? (self.array ?? []).enumerated().map { (key: "\($0)", value: $1) }
+        for (key, child) in children { if let path = child.pathOfNonFinite { return [key] + path } }
+        return nil
     }
 
     /// The schema of a type, as far as it is known without a value.
@@ -31,6 +61,15 @@ extension ExactJSON {
     }
 }
 
+/// Throws `invalid_value` unless `decode` gives the same value again.
+func readBack(_ value: some Encodable, as what: @autoclosure () -> String, decode: (any Decodable.Type) throws -> Any)
+    throws(AgentError)
+{
+    do { try ReadBack.check(value, decode: decode) } catch {
+        throw AgentError(.invalidValue, error.message(about: what()), hint: error.fix)
+    }
+}
+
 private protocol List { static var elementType: Any.Type { get } }
 
 extension Array: List {
@@ -42,11 +81,12 @@ func convert<Value: Decodable>(
     _ value: some Encodable, to type: Value.Type = Value.self, code: AgentError.Code, as what: @autoclosure () -> String
 ) throws(AgentError) -> Value {
     if let value = value as? Value { return value }
-    let json = try ExactJSON(value, as: what())
+    let json = try ExactJSON(unchecked: value, as: what())
     do { return try JSON.decode(type, from: JSON.encode(json)) } catch {
         let reason =
             switch error as? DecodingError {
-            case .keyNotFound(let key, _)?: "it lacks '\(key.stringValue)'"
+            case .keyNotFound(let key, let context)?:
+                "it lacks '\((context.codingPath + [key]).map { $0.intValue.map { "\($0)" } ?? $0.stringValue }.joined(separator: "."))'"
             case .typeMismatch(_, let context)?, .valueNotFound(_, let context)?, .dataCorrupted(let context)?:
                 (context.codingPath.map(\.stringValue) + [context.debugDescription]).joined(separator: ": ")
             default: "\(error)"

@@ -18,20 +18,28 @@ struct ServedActor: Sendable {
     let name: String
     /// Its element of `actors` in `hello`.
     let contract: Frame
-    let activate: @Sendable (_ path: String, _ newerVersions: [String]) throws -> any Activation
+    let activate: @Sendable (_ path: String, _ newerVersions: NewerVersions) throws -> any Activation
 
     init(virtual actor: AnyVirtualActor) throws {
         self.name = actor.name
         self.contract = try Self.contract(actor.name, actor.path, actor.mailboxLimit, actor.turnPolicy)
-        self.activate = { path, _ in try actor.activate(path: path) }
+        self.activate = { path, _ in VirtualWorkerActivation(activation: try actor.activate(path: path)) }
     }
 
     init<Actor: TypedActor>(typed actor: Actor) throws {
         let (pattern, table) = (try PathPattern(Actor.path), try MethodTable<Actor>())
-        _ = try decodeState([:], over: Actor.initialState)
+        let state = Actor.initialState
+        let initial = try fields(of: state)
+        let read: Actor.State = try decodeState([:], over: initial)
+        try readBack(state, as: "the state of \(Actor.name)") { _ in read }
+        guard !Actor.isRollbackSafe || !Actor.version.isEmpty else {
+            throw ActorError(.invalidArgument, path: Actor.path, "isRollbackSafe needs a version")
+        }
         var contract = try Self.contract(Actor.name, Actor.path, Actor.mailboxLimit, Actor.turnPolicy)
         contract["methods"] = table.contract
-        contract["state_schema"] = DerivedSchema.ofState(Actor.State.self)
+        contract["state_schema"] = DerivedSchema.ofState(Actor.State.self, initial: initial)
+        contract["migrates"] = .bool(Actor.migrates)
+        contract["safe_rollback"] = Actor.isRollbackSafe ? true : nil
         contract["description"] = Actor.description.isEmpty ? nil : .string(Actor.description)
         contract["version"] = Actor.version.isEmpty ? nil : .string(Actor.version)
         contract["watchable"] = .bool(Actor.isWatchable)
@@ -61,14 +69,5 @@ struct ServedActor: Sendable {
             ]
         }
         return contract
-    }
-}
-
-extension AnyVirtualActor.Activation: Activation {
-    /// An actor without methods gets no turn ahead.
-    var hasFaulted: Bool { false }
-
-    mutating func answer(turn frame: [UInt8]) async throws -> [UInt8] {
-        try await self.answer(frame) { TurnError($0, code: $1) }
     }
 }

@@ -54,7 +54,7 @@ final class WorkerActivation: Work {
         guard let actor = self.setup.actors[self.frame["actor"]?.string ?? ""] else {
             throw AgentError(.notFound, "this worker has no actor for \(self.path)")
         }
-        var activation = try actor.activate(self.path, self.frame["newer_versions"]?.array?.map(\.text) ?? [])
+        var activation = try actor.activate(self.path, NewerVersions(self.frame))
         var turns = Inbox.Reader(self.turns)
         while let turn = try await turns.next(), !self.isStopped.load(ordering: .relaxed) {
             if activation.hasFaulted, Self.isAhead(turn) { continue }

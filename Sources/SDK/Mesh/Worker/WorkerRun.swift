@@ -172,8 +172,10 @@ final class WorkerRun: AgentHost, StepOutput, Work {
                         return try await withExecutor(globalConcurrentExecutor) { try await body(running) }
                     }
                 }
-                let json = try Self.checked(value, as: what)
-                result = .success(try convert(json, code: .invalidOutput, as: what))
+                let json = try Self.checked(ExactJSON(unchecked: value, as: what), as: what)
+                let read: Value = try convert(json, code: .invalidOutput, as: what)
+                try readBack(value, as: what) { _ in read }
+                result = .success(read)
                 end.value = json
             } catch {
                 try Task.checkCancellation()
@@ -261,8 +263,11 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         _ agent: Child, _ input: Child.Input, timeout: Duration?, chunks: ChunkReceiver?, in run: RunContext
     ) async throws -> Child.Output {
         let name = agent.name
-        let call = WorkerFrame.Call(name, input: try Self.checked(input, as: "the input of \(name)"), timeout: timeout)
+        let what = "the input of \(name)"
+        let json = try Self.checked(ExactJSON(unchecked: input, as: what), as: what)
+        let call = WorkerFrame.Call(name, input: json, timeout: timeout)
         let key = run.key("agent")
+        if self.isNew(key) { try json.check(isFormOf: input, as: what) }
         let output = try await self.call(call, key: key, chunks: chunks)
         return try await self.decode(output, of: key, code: .invalidOutput, as: "the output of \(name)")
     }
@@ -275,7 +280,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         call.session = child.session
         call.budget = child.budget
         // A cost that is not finite cannot be sent.
-        _ = try child.budget.map { try ExactJSON($0, as: "the budget") }
+        _ = try child.budget.map { try ExactJSON(unchecked: $0, as: "the budget") }
         return try await self.call(call, key: step.key, chunks: nil)
     }
 
@@ -327,7 +332,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
     }
 
     func report(progress: Payload) {
-        if let value = try? ExactJSON(progress, as: "") { self.progress(value, key: WorkerFrame.body) }
+        if let value = try? ExactJSON(unchecked: progress, as: "") { self.progress(value, key: WorkerFrame.body) }
     }
 
     func chunk(_ text: String, key: String) {
@@ -346,6 +351,11 @@ final class WorkerRun: AgentHost, StepOutput, Work {
 
     func result(of request: WorkerFrame.Request, key: String) async throws -> ExactJSON? {
         try await self.request(.request(key: key, request), key: key) { try await Self.answer(&$0).value }
+    }
+
+    /// Whether the journal is known to lack this step. A value that it has recorded is not refused in a replay.
+    func isNew(_ key: String) -> Bool {
+        self.sequencer.map { !$0.open.contains(key) && !$0.ended.contains(key) } ?? self.start.ephemeral
     }
 
     /// Nil in the closure of a step, which a replay skips.
@@ -404,7 +414,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
     /// Sends a step's frame. Under a grant, it answers in place of the node.
     private func begin(_ step: WorkerFrame.Step, key: String, _ answers: Inbox<NodeFrame.Answer>) throws {
         if !self.isOver { self.sequencer?.sendNote() }
-        let isNew = self.sequencer.map { !$0.open.contains(key) && !$0.ended.contains(key) } ?? false
+        let isNew = self.sequencer != nil && self.isNew(key)
         let notes = self.sequencer?.sentNotes ?? 0
         let order = self.state.withLock {
             isNew ? $0.grant.execute(step, key: key, of: self.start, open: $0.answers.count - 1, notes: notes) : nil

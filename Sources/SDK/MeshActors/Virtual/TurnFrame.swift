@@ -1,3 +1,5 @@
+internal import FoundationEssentials
+
 /// The `turn` frame of docs/reference/worker-protocol.md. A body or state of the wrong shape fails only its turn.
 struct TurnFrame<Actor: VirtualActor>: Decodable {
     struct Stored: Decodable {
@@ -106,11 +108,16 @@ struct AnswerFrame: Encodable {
     let type = "answer"
     let id: Int
     var answer: Answer
-    var set: [String: Erased]?
     var delete: [String]?
 
-    mutating func record(_ effects: Effects, state: any Encodable) {
-        if effects.stateChange == .replaced { self.set = ["state": Erased(state)] }
+    /// Adds the state's JSON to an encoded frame. `JSONEncoder` cannot embed JSON, and would round its numbers.
+    static func add(state: Data, to frame: inout Data) {
+        let end = #","type":"answer"}"#.utf8.count
+        frame.insert(
+            contentsOf: Array(#","set":{"state":"#.utf8) + state + [UInt8(ascii: "}")], at: frame.endIndex - end)
+    }
+
+    mutating func record(_ effects: Effects) {
         if effects.stateChange == .deleted { self.delete = ["state"] }
         if !effects.messages.isEmpty {
             self.answer.send = effects.messages.map {

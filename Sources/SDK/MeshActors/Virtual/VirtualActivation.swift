@@ -8,7 +8,7 @@ private struct VirtualActivation<Actor: VirtualActor>: ActorBehavior {
     /// Resolved when the path's previous activation has ended.
     let predecessor: Promise?
     /// Loaded by the first turn, so that the caller gets an error of the store.
-    var state: Actor.State?
+    var state: KeptState<Actor>?
 
     var stopPolicy: StopPolicy<any Sendable> { .afterIdle(self.registry.idleTimeout) }
 
@@ -22,10 +22,9 @@ private struct VirtualActivation<Actor: VirtualActor>: ActorBehavior {
             let name = try TimerName(name, at: path)
             guard self.registry.takeTimer(name, serial: serial, of: self.address) else { return () }
         }
-        let state = try await self.load()
-        var turn = Actor.Context(
-            path: path, keys: self.address.keys, sender: context.sender, state: state,
-            initialState: self.actor.initialState)
+        var turn = try await self.load().context(
+            of: self.actor, path: path, keys: self.address.keys, sender: context.sender)
+        defer { turn.lifetime.end() }
         var reply: any Sendable = ()
         if let notice = input as? Notice {
             try await self.actor.handle(notice, context: &turn)
@@ -33,23 +32,28 @@ private struct VirtualActivation<Actor: VirtualActor>: ActorBehavior {
             reply = try await self.actor.receive(try cast(input, at: path), context: &turn)
         }
 
-        let messages = try turn.effects.messages.map { ($0, try JSONEncoder().encode($0.body)) }
+        let messages = try turn.effects.messages.map {
+            ($0, try ReadBack.encode($0.body, as: "the message to \($0.path)", at: path))
+        }
         if let change = turn.effects.stateChange {
+            let json = change == .deleted ? nil : try JSONEncoder().encode(turn.state)
+            let state =
+                try json.map { try KeptState<Actor>(turn.state, storedAs: $0, at: path) } ?? KeptState(turn.state)
             // A save that throws may still have happened, so the next turn loads again.
             self.state = nil
-            try await store.save(change == .deleted ? nil : Array(try JSONEncoder().encode(turn.state)), at: path)
-            self.state = turn.state
+            try await store.save(json.map(Array.init), at: path)
+            self.state = state
         }
         for (name, timer) in turn.effects.timers { self.registry.setTimer(name, timer, of: self.address) }
         for (message, json) in messages { await self.registry.send(message, json: json, from: self.address) }
         return reply
     }
 
-    private mutating func load() async throws -> Actor.State {
+    private mutating func load() async throws -> KeptState<Actor> {
         if let state = self.state { return state }
         let stored = try await self.registry.store.load(self.address.path)
-        let state =
-            try stored.map { try JSONDecoder().decode(Actor.State.self, from: Data($0)) } ?? self.actor.initialState
+        let state = try KeptState<Actor>(
+            stored.map { try JSONDecoder().decode(Actor.State.self, from: Data($0)) } ?? self.actor.initialState)
         self.state = state
         return state
     }

@@ -12,7 +12,10 @@ public struct VirtualActorContext<Actor: VirtualActor>: Sendable {
     }
 
     private let initialState: Actor.State
-    var effects = Effects()
+    let lifetime = TurnLifetime()
+    var effects = Effects() {
+        didSet { self.lifetime.logIfEnded(at: self.path) }
+    }
     var isInWorker = false
 
     init(path: String, keys: [String], sender: String?, state: Actor.State, initialState: Actor.State) {
@@ -43,6 +46,7 @@ public struct VirtualActorContext<Actor: VirtualActor>: Sendable {
     public mutating func send(
         _ message: some Encodable & Sendable, toPath path: String, after delay: Duration? = nil
     ) throws(ActorError) {
+        try self.lifetime.check(at: self.path)
         try PathPattern.check(path: path)
         if let delay { try delay.check(least: .zero, at: self.path, "the delay of a message") }
         self.effects.messages.append(Effects.Message(path: path, body: message, delay: delay))
@@ -61,9 +65,13 @@ public struct VirtualActorContext<Actor: VirtualActor>: Sendable {
     }
 
     /// Cancels a timer, if there is one of this name.
-    public mutating func cancelTimer(_ name: String) { try? self.set(name, .canceled) }
+    public mutating func cancelTimer(_ name: String) {
+        self.lifetime.logIfEnded(at: self.path)
+        try? self.set(name, .canceled)
+    }
 
     private mutating func set(_ name: String, _ timer: Effects.Timer) throws(ActorError) {
+        try self.lifetime.check(at: self.path)
         self.effects.timers[try TimerName(name, at: self.path)] = timer
     }
 }
