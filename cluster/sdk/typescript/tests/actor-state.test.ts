@@ -265,6 +265,26 @@ test("a write after the turn is an error, and reaches no later turn", async () =
   assert.deepEqual(await read(), { ...stored, due: new Date(0), tags: new Set() });
 });
 
+test("a stored instance is sealed, and a refused one goes on working", async () => {
+  class Money {
+    amount = 0;
+  }
+  const money = z.codec(z.int(), z.instanceof(Money), {
+    decode: (amount: number) => Object.assign(new Money(), { amount }),
+    encode: ({ amount }: Money) => amount,
+  });
+  const { change } = open(z.object({ price: money.optional(), timer: z.any().optional() }));
+  const price = new Money();
+  await change((state) => (state.price = price));
+  assert.throws(() => price.amount++, /read only/);
+  const fired = Promise.withResolvers<void>();
+  await assert.rejects(
+    change((state) => (state.timer = setTimeout(fired.resolve, 20))),
+    { code: "invalid_state", message: /at \/timer/ },
+  );
+  await fired.promise;
+});
+
 test("an argument that the schema would drop is refused, unless the schema has read it", async () => {
   const company = z.object({ company: z.string() });
   const input = z.object({

@@ -12,7 +12,7 @@ import { describeError } from "../worker/records.ts";
 import { noteMethod } from "./blocking.ts";
 import type { ActorDefinition } from "./definition.ts";
 import { InvalidPath } from "./paths.ts";
-import { isLateWrite, LATE_WRITE_FIX, seal } from "./seal.ts";
+import { isLateWrite, LATE_WRITE_FIX, seal, sealInstances } from "./seal.ts";
 import { StoredState } from "./state.ts";
 import { ActorContext, type Envelope, type Turn } from "./turn.ts";
 
@@ -174,6 +174,7 @@ export class Activation {
     const what = `${name} of ${turn.path}`;
     let result: unknown;
     let state: unknown;
+    let instances: object[];
     if (this.#isStopped) throw turn.controller.signal.reason;
     const noteEnd = noteMethod(what);
     try {
@@ -187,7 +188,7 @@ export class Activation {
       state = context.state;
       turn.hasReturned = true;
       noteEnd();
-      seal(state);
+      instances = seal(state);
     }
     if (handler.options.readonly) checkUnchanged(turn, await draft.differsFrom(state), what);
     const [unsent] = turn.unsent;
@@ -196,6 +197,7 @@ export class Activation {
     const output = schema ? await schema.write(result, `the reply of ${what}`) : result;
     const reply = JSON.parse(encode(output, `the reply of ${what}`, "invalid_output"));
     const changes = await (handler.options.readonly ? draft.commitRead() : draft.commit(state));
+    sealInstances(instances);
     const answer: Fields = { id, reply };
     if (turn.send.length > 0) answer.send = turn.send;
     if (turn.start.length > 0) answer.start = turn.start;

@@ -19,19 +19,24 @@ const MUTATORS = [Date, Map, Set].map((kind) => {
   return { kind, methods: Object.fromEntries(names.map((name) => [name, { value: refuseLateWrite }])) };
 });
 
-/** An instance inside an instance stays as it is, since it may be a cache that the whole process shares. */
-export function seal(value: unknown, isInInstance = false): void {
-  if (typeof value !== "object" || value === null || Object.isFrozen(value)) return;
+/** Returns the instances of other classes, which it leaves alone: one may be a timer or a socket that is in use. */
+export function seal(value: unknown, instances: object[] = []): object[] {
+  if (typeof value !== "object" || value === null || Object.isFrozen(value)) return instances;
   if (Array.isArray(value)) {
-    for (const item of Object.freeze(value)) seal(item, isInInstance);
+    for (const item of Object.freeze(value)) seal(item, instances);
   } else if (isPlainObject(value)) {
     Object.freeze(value);
-    for (const key in value) seal(value[key], isInInstance);
-  } else if (!ArrayBuffer.isView(value)) {
+    for (const key in value) seal(value[key], instances);
+  } else {
     const methods = MUTATORS.find(({ kind }) => value instanceof kind)?.methods;
-    if (!methods && isInInstance) return;
-    Object.freeze(Object.defineProperties(value, methods ?? {}));
-    const parts = value instanceof Map || value instanceof Set ? value.values() : Object.values(value);
-    for (const part of parts) seal(part, isInInstance || !methods);
+    if (methods) Object.freeze(Object.defineProperties(value, methods));
+    else if (!ArrayBuffer.isView(value)) instances.push(value);
+    if (value instanceof Map || value instanceof Set) for (const part of value.values()) seal(part, instances);
   }
+  return instances;
+}
+
+/** For those that have proved to be data. An instance inside one stays as it is, since it may be a shared cache. */
+export function sealInstances(instances: object[]): void {
+  for (const instance of instances) seal(Object.values(Object.freeze(instance)));
 }

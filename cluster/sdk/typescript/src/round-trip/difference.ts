@@ -52,7 +52,10 @@ function partsOf(one: unknown, other: unknown): [object, object] | false {
 /** The fields of an instance. The order of a map or a set does not count. */
 function dataOf(instance: object): Values {
   if (!(instance instanceof Map || instance instanceof Set)) return { ...instance };
-  const name = (item: unknown) => `${instance instanceof Map ? (item as unknown[])[0] : item}`;
+  const name = (item: unknown) => {
+    const key = instance instanceof Map ? (item as unknown[])[0] : item;
+    return Object(key) === key ? "" : String(key);
+  };
   const entries = [...instance].sort((one, other) => Number(name(one) > name(other)) - Number(name(one) < name(other)));
   return { ...instance, entries };
 }
