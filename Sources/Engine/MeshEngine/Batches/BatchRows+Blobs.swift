@@ -30,7 +30,7 @@ extension BatchRows {
         var offsets = [0]
         var fingerprint = ""
         var hasEnded = false
-        self.blob = try await Self.write(through: actors) {
+        let blob = try await Self.write(through: actors) {
             guard !hasEnded else { return nil }
             guard let bytes = try await next().map({ JSON.encode($0) }) else {
                 hasEnded = true
@@ -41,9 +41,8 @@ extension BatchRows {
             fingerprint = digest(fingerprint, String(decoding: bytes, as: UTF8.self))
             return bytes
         }
-        self.count = offsets.count - 1
-        self.offsetsStart = offsets[offsets.count - 1]
-        self.fingerprint = fingerprint
+        let count = offsets.count - 1
+        self.init(count: count, blob: blob, offsetsStart: offsets[count], fingerprint: fingerprint)
     }
 
     package func reader(through actors: ActorClient) async throws -> Reader {

@@ -36,6 +36,13 @@ package struct BatchRows: Codable, Sendable {
     package var offsetsStart: Int
     package var fingerprint: String
 
+    package init(count: Int, blob: Blob, offsetsStart: Int, fingerprint: String) {
+        self.count = count
+        self.blob = blob
+        self.offsetsStart = offsetsStart
+        self.fingerprint = fingerprint
+    }
+
     private enum CodingKeys: String, CodingKey { case count, blob, offsetsStart, fingerprint }
 
     package var attachments: Attachments {
