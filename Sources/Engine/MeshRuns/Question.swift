@@ -43,6 +43,28 @@ public struct Question: Codable, Sendable {
         self.deadline = deadline
     }
 
+    private static let acceptedKey = "x-accepted"
+
+    /// The stored schema of a question that shows one schema and enforces another.
+    static func schema(_ shown: JSONValue, accepting accepted: JSONValue?) -> JSONValue {
+        guard let accepted, var members = shown.object else { return shown }
+        members[self.acceptedKey] = accepted
+        return .object(members)
+    }
+
+    /// What an answer must match, given a question's stored schema.
+    package static func enforced(of schema: JSONValue) -> JSONValue { schema[self.acceptedKey] ?? schema }
+
+    /// The question with the schema that its code has declared, and nothing else.
+    package var shown: Question {
+        guard var members = self.schema.object, members.removeValue(forKey: Self.acceptedKey) != nil else {
+            return self
+        }
+        var shown = self
+        shown.schema = .object(members)
+        return shown
+    }
+
     /// The answer that a person means by a line of text.
     @_disfavoredOverload
     package func input(from text: String) -> JSONValue {

@@ -98,15 +98,19 @@ public final class RunContext: Sendable {
     }
 
     /// Waits for a person's answer that matches `schema`. After `timeout` it throws `question_expired`.
+    ///
+    /// - Parameter accepted: the schema to enforce, if `schema` is only to be shown.
     @_disfavoredOverload
     package func ask(
-        _ prompt: String, schema: JSONValue = [:], timeout: Duration? = nil, approvers: Approvers? = nil,
+        _ prompt: String, schema: JSONValue = [:], accepting accepted: JSONValue? = nil, timeout: Duration? = nil,
+        approvers: Approvers? = nil,
         approving tool: String? = nil, key: String? = nil
     ) async throws -> Answer {
         // The prompt has no digest: it may quote the time, or a release may reword it.
         var step = self.start("question", key: key, input: schema)
         step.approvedTool = tool
-        return try await self.host.ask(prompt, schema: schema, timeout: timeout, approvers: approvers, as: step)
+        let stored = Question.schema(schema, accepting: accepted)
+        return try await self.host.ask(prompt, schema: stored, timeout: timeout, approvers: approvers, as: step)
     }
 
     /// The recorded time, in milliseconds since 1970.

@@ -193,10 +193,31 @@ private struct Rollout {
         }
     }
 
+    /// Throws if the switch would hide a stored value, or if a rollback would leave messages waiting. Returns warnings.
+    private func checkTakeovers(by contracts: [ActorDefinition]) throws -> [String] {
+        let registry = self.service.registry
+        guard self.change.isRollback else {
+            return try contracts.compactMap { try registry.checkTakeover(by: $0, .deploy) }
+        }
+        var problems: [String] = []
+        for contract in contracts {
+            do {
+                if let obstacle = try registry.checkTakeover(by: contract, .rollback) { problems.append(obstacle) }
+            } catch let error as MeshError { problems.append(error.message) }
+        }
+        guard problems.isEmpty || self.change.isForced == true else {
+            throw MeshError(
+                .conflict, problems.joined(separator: " | "),
+                hint: "deploy the earlier code as a new version whose migrate converts the states back, or add --force")
+        }
+        return problems
+    }
+
     /// Switches the definitions, the actors and the new runs in one entry of the log.
     private func commit(_ files: [ActorDefinition], _ contracts: [ActorDefinition], of hellos: [WorkerHello])
         async throws -> SwitchProgress
     {
+        let waits = try self.checkTakeovers(by: contracts)
         let kept = try contracts.map(self.service.registry.keepingPin)
         let schedules = try await self.definitions.contracts.check(kept)
         let own = self.definitions.schedules.signed(files) + kept + schedules
@@ -224,6 +245,7 @@ private struct Rollout {
         }
         var progress = SwitchProgress(
             lines.isEmpty && project.serial == self.project.serial ? .unchanged : .switched, lines)
+        progress.warnings += waits
         for view in views { progress.warnings += (view.warnings ?? []).map { "\(view.name): \($0)" } }
         for agent in kept where agent.isAgent && agent.release?.whole != self.release {
             let name = ActorDefinition.name(inKey: agent.name)

@@ -59,7 +59,7 @@ package struct ActorRoutes: RouteGroup {
         view.version = spec.contract?.version
         view.pinned = spec.versions?.pinned
         view.versions = Set(workers.compactMap { $0.actorCode?[spec.name]?.version }).sorted()
-        view.methods = (spec.contract?.methods ?? []).map { RawJSON(encoding: $0).value }
+        view.methods = (spec.contract?.methods ?? []).map { RawJSON(encoding: $0.shown).value }
         view.state_schema = spec.contract?.stateSchema
         view.watchable = spec.contract?.watchable == true
         view.timeout_ms = spec.contract?.timeout.map { Int($0.nanoseconds / 1_000_000) }
@@ -68,9 +68,13 @@ package struct ActorRoutes: RouteGroup {
     }
 
     private func pin(_ request: RoutedRequest) async throws -> Response {
-        guard let version = try request.fields(["version"], example: #"{"version": "2"}"#)["version"],
-            version == .null || version.string != nil
-        else { throw MeshError(.invalidArgument, "'version' must be a string, or null to end the pin") }
+        let fields = try request.fields(["version", "force"], example: #"{"version": "2"}"#)
+        guard let version = fields["version"], version == .null || version.string != nil else {
+            throw MeshError(.invalidArgument, "'version' must be a string, or null to end the pin")
+        }
+        guard let isForced = (fields["force"] ?? .bool(false)).bool else {
+            throw MeshError(.invalidArgument, "'force' must be true or false")
+        }
         let name = request["name"]
         guard let definition = self.engine.mesh.definition(named: name), request.caller.sees(namespace: definition.team)
         else {
@@ -78,7 +82,7 @@ package struct ActorRoutes: RouteGroup {
                 .notFound, "there is no actor type '\(printable(String(name.prefix(64))))'",
                 hint: "'meshnode actors types' lists them")
         }
-        try await self.registry.pin(actor: name, to: version.string)
+        try await self.registry.pin(actor: name, to: version.string, isForced: isForced)
         return Response(status: .noContent)
     }
 

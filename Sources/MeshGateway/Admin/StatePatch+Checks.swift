@@ -69,6 +69,8 @@ extension StatePatch {
         if let version = values.removeValue(forKey: Self.codeVersionKey), version.string == nil {
             throw refusal("has a string under '\(Self.codeVersionKey)'", hint: "")
         }
+        // An SDK keeps its notes on the fields here.
+        values["$exact"] = nil
         let isOpen = properties.isEmpty || (schema["additionalProperties"] ?? .bool(false)) != .bool(false)
         if !isOpen, let key = values.keys.sorted().first(where: { properties[$0] == nil }) {
             throw refusal("has no key '\(key.prefix(64))'", hint: "it has " + properties.keys.joined(separator: ", "))

@@ -12,6 +12,22 @@ package struct WatchRoutes: RouteGroup {
         var path: String
         var version: UInt64
         var state: RawJSON
+        /// The version of the code that stored the state, or null. Nil if the actor's leader does not say.
+        var codeVersion: JSONValue?
+
+        /// Takes the version of the code out of the state, whose first member it is. The rest keeps its bytes.
+        init(of path: ActorPath, version: UInt64, stored: RawJSON) throws {
+            (self.path, self.version, self.state) = (path.description, version, stored)
+            guard let range = jsonMembers(of: stored.bytes)?[StatePatch.codeVersionKey] else { return }
+            let rest = stored.bytes[range.upperBound...].drop { $0 == UInt8(ascii: ",") }
+            self.codeVersion = try JSON.decode(JSONValue.self, from: stored.bytes[range])
+            self.state = try JSON.decode(RawJSON.self, from: [UInt8(ascii: "{")] + Array(rest))
+        }
+
+        private enum CodingKeys: String, CodingKey {
+            case path, version, state
+            case codeVersion = "code_version"
+        }
     }
 
     private static let watchersMax = 1_000
@@ -55,9 +71,9 @@ package struct WatchRoutes: RouteGroup {
         var (snapshot, failures) = (first, 0)
         while failures < Self.failuresMax, (try? self.check(caller, mayWatch: path)) != nil {
             if let stored = snapshot.state.take() {
+                var event = try Event(of: path, version: snapshot.version, stored: stored)
                 // An admin of the mesh can read the stored state anyway, and may write it back.
-                let state = caller.isMeshAdmin ? stored : Self.redacted(stored)
-                let event = Event(path: path.description, version: snapshot.version, state: state)
+                if !caller.isMeshAdmin { event.state = Self.redacted(event.state) }
                 try await stream.send("state", id: String(event.version), json: event)
             }
             try await Task.sleep(for: Self.pause)

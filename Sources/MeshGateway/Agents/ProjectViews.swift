@@ -52,6 +52,8 @@ package struct ProjectSwitch: Codable, Sendable {
     package var serial: Int
     package var began = wallTime(wallClock())
     package var isRollback = false
+    /// A rollback goes on although an actor's earlier code cannot read its states.
+    package var isForced: Bool?
     package var needsCode = false
     /// The names of the workers' variables.
     package var variables: [String] = []
@@ -68,6 +70,7 @@ package struct ProjectSwitch: Codable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case version, serial, began, variables, secrets, reverted
         case isRollback = "rollback"
+        case isForced = "force"
         case needsCode = "needs_code"
     }
 }

@@ -126,8 +126,9 @@ struct ActorsPinCommand: DataDirectoryCommand {
     @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "A name from 'types'.") var type: String
     @Argument(help: ArgumentHelp("A version that the actor's code declares.", valueName: "VERSION")) var name: String
+    @Flag(help: "Also if that version cannot read the stored states. Their messages then wait.") var force = false
 
-    func run() async throws { try await self.pin(actors: self.type, to: .string(self.name)) }
+    func run() async throws { try await self.pin(actors: self.type, to: .string(self.name), isForced: self.force) }
 }
 
 struct ActorsUnpinCommand: DataDirectoryCommand {
@@ -150,11 +151,12 @@ extension ClientCommand {
         }
     }
 
-    fileprivate func pin(actors type: String, to version: JSONValue) async throws {
+    fileprivate func pin(actors type: String, to version: JSONValue, isForced: Bool = false) async throws {
+        let body: JSONValue = isForced ? ["version": version, "force": true] : ["version": version]
         _ = try await self.withNode {
             try await $0.request(
                 "POST", "/v1/actor-types/\(percentEncoded(type))/pin", headers: [("Content-Type", "application/json")],
-                body: JSON.encode(["version": version]))
+                body: JSON.encode(body))
         }
         try self.output.show(["name": .string(type), "pinned": version] as JSONValue) {
             printLine(printable(version.string.map { "\(type) is pinned to version \($0)" } ?? "\(type) is not pinned"))

@@ -85,10 +85,12 @@ struct RollbackCommand: DataDirectoryCommand {
         help: ArgumentHelp("A version or its start. Default the latest that was not rolled back.", valueName: "VERSION")
     )
     var target: String?
+    @Flag(help: "Also if that version cannot read the stored states of an actor.") var force = false
 
     func run() async throws {
         var client = try ProjectClient(of: self.project, for: self)
-        let change: ProjectSwitch = try await client.post("rollback", ["version": self.target].compactMapValues(\.self))
+        var change: ProjectSwitch = try await client.post("rollback", ["version": self.target].compactMapValues(\.self))
+        if self.force { change.isForced = true }
         client.say("Rolling \(self.project) back to version \(change.version)")
         if let names = change.reverted, !names.isEmpty {
             client.say("  These variables return to what that version had: \(names.joined(separator: ", ")).")

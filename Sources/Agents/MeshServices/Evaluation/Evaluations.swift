@@ -56,7 +56,7 @@ package struct Evaluations: CallerService {
         start.input = test.input
         start.variables = test.context
         let agent = try self.service.catalog.load(self.service.request(for: start, checksInput: false).definition)
-        start.input = Self.fitting(test.input, to: agent.inputSchema)
+        start.input = Self.fitting(test.input, to: agent.declaredSchema)
         guard !replays || !agent.contract.isAsyaActor else {
             throw MeshError(
                 .invalidArgument, "\(start.agent) is an Asya actor, whose effects a recording cannot replace",

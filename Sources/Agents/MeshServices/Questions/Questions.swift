@@ -51,7 +51,7 @@ package struct Questions: CallerService {
             }
             return page.entries.reduce(into: self.service.permissions.history(id, page.record)) { $0.apply($1) }
         }
-        try Self.check(answer, to: question)
+        try Self.check(answer, to: run.asked[question.id] ?? question)
         var answer = answer
         answer.credential = self.caller.credential
         let end = StepEnd(key: question.step, result: RawJSON(JSONValue(encoding: answer)), token: randomID())
@@ -116,11 +116,11 @@ package struct Questions: CallerService {
         }
         guard answer.input.depth < AgentLimits.valueDepthMax, JSON.encode(answer).count <= AgentLimits.answerBytesMax
         else { throw MeshError(.tooLarge, "an answer has at most \(AgentLimits.answerBytesMax >> 10) KiB") }
-        let violations = try JSONSchema(question.schema).violations(in: answer.input)
+        let violations = try JSONSchema(Question.enforced(of: question.schema)).violations(in: answer.input)
         guard violations.isEmpty else {
             throw MeshError(
                 .invalidArgument, "the answer is invalid: \(violations.prefix(8).joined(separator: "; "))",
-                hint: "the question is still open, and expects \(question.schema.json.prefix(400))")
+                hint: "the question is still open, and expects \(question.shown.schema.json.prefix(400))")
         }
     }
 

@@ -12,7 +12,8 @@ struct ActorService: MeshService {
         case restart(revisions: Set<UInt64>, endsActivations: Bool)
         case page(ActorQuery, limit: Int)
         case census
-        case watch(path: String, known: UInt64?)
+        /// With `showsCode`, the first member of the state is the version of the code that stored it, or null.
+        case watch(path: String, known: UInt64?, showsCode: Bool?)
         case patch(path: String, StatePatch)
         case head(path: String)
         case unblock(path: String, HeadMessage, isSkipping: Bool)
@@ -60,8 +61,9 @@ struct ActorService: MeshService {
             if query.limit != nil, !query.isOnlyStuck { listing.actors = listing.actors.map(node.completed) }
             return listing.encoded()
         case .census: return JSON.encode(node.census)
-        case .watch(let path, let known):
-            return JSON.encode(try await node.snapshot(of: ActorPath(path), unless: known))
+        case .watch(let path, let known, let showsCode):
+            return JSON.encode(
+                try await node.snapshot(of: ActorPath(path), unless: known, showsCode: showsCode == true))
         case .patch(let path, let patch): return JSON.encode(try await node.patch(ActorPath(path), patch))
         case .head(let path): return JSON.encode(try await node.head(of: ActorPath(path)))
         case .unblock(let path, let head, let isSkipping):

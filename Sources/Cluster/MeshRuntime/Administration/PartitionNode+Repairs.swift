@@ -16,15 +16,15 @@ extension PartitionNode {
     /// Leaves room in a frame.
     private static let snapshotBytesMax = PeerFrame.bytesMax - (64 << 10)
 
-    func snapshot(of path: ActorPath, unless known: UInt64?) async throws -> ActorSnapshot {
-        guard let known else { return try await self.snapshot(of: path) }
+    func snapshot(of path: ActorPath, unless known: UInt64?, showsCode: Bool) async throws -> ActorSnapshot {
+        guard let known else { return try await self.snapshot(of: path, showsCode: showsCode) }
         let partition = self.partition(of: path)
         let watchers = self.surroundings.watchers
         let signal = watchers.add(path)
         defer { if watchers.remove(path) { _ = self.surroundings.submit(.watch(path, isOn: false), to: partition) } }
         _ = self.surroundings.submit(.watch(path, isOn: true), to: partition)
         let (fired, seen) = (signal.version, self.live(path)?.record?.version)
-        var snapshot = try await self.snapshot(of: path)
+        var snapshot = try await self.snapshot(of: path, showsCode: showsCode)
         guard snapshot.digest == known else { return snapshot }
         let deadline = MonotonicClock.now + Self.watchTime
         // A lead forgets its watchers when it resigns, so the version in memory is compared too, once a second.
@@ -33,17 +33,23 @@ extension PartitionNode {
         {
             try await signal.wait(after: fired)
         }
-        snapshot = try await self.snapshot(of: path)
+        snapshot = try await self.snapshot(of: path, showsCode: showsCode)
         if snapshot.digest == known { snapshot.state = nil }
         return snapshot
     }
 
-    private func snapshot(of path: ActorPath) async throws -> ActorSnapshot {
+    private func snapshot(of path: ActorPath, showsCode: Bool) async throws -> ActorSnapshot {
         let (version, values) = try await self.stored(path, bytesMax: Self.snapshotBytesMax)
-        let members = values.filter { !$0.key.elementsEqual(StatePatch.codeVersionKey.utf8) }.map { entry -> [UInt8] in
+        let codeKey = StatePatch.codeVersionKey
+        var members = values.filter { !$0.key.elementsEqual(codeKey.utf8) }.map { entry -> [UInt8] in
             let key = String(decoding: entry.key, as: UTF8.self)
             if isJSON(entry.value) { return JSON.encode(key) + [UInt8(ascii: ":")] + entry.value }
             return JSON.encode(key + "_base64") + [UInt8(ascii: ":")] + JSON.encode(Base64.encode(entry.value))
+        }
+        if showsCode {
+            let stored = values.first { $0.key.elementsEqual(codeKey.utf8) }
+            let code = stored.flatMap { try? JSON.decode(String.self, from: $0.value) }
+            members.insert(Array("\"\(codeKey)\":".utf8) + JSON.encode(code.map(JSONValue.string) ?? .null), at: 0)
         }
         var json = Array("{".utf8)
         json += members.joined(separator: ",".utf8)

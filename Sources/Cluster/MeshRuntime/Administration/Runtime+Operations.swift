@@ -25,7 +25,7 @@ extension Runtime: ActorOperations {
     }
 
     package func state(of path: ActorPath, unless known: UInt64?) async throws -> ActorSnapshot {
-        let request = ActorService.Request.watch(path: path.description, known: known)
+        let request = ActorService.Request.watch(path: path.description, known: known, showsCode: true)
         return try JSON.decode(
             from: await self.ask(request, about: path, timeout: PartitionNode.watchTime + .seconds(3)))
     }

@@ -86,7 +86,7 @@ package struct Permissions: CallerService {
         tags.reach = definition?.team ?? self.caller.namespace
         if agent.isGuarded { tags.isGuarded = true }
         if self.caller.browser != nil {
-            tags.uninvited = UninvitedNames(in: start.input, beside: agent.inputSchema)
+            tags.uninvited = UninvitedNames(in: start.input, beside: agent.declaredSchema)
         }
         if let origin = self.caller.run?.namespace, start.variables[ReservedNames.routeVariable] != nil,
             !self.service.namespaces.isOpen(key, to: origin)

@@ -102,7 +102,10 @@ struct ActorStep {
         }
         let path = try self.attempt.ownersService.permissions.actor(at: call.path).path
         let arguments = call.givenArguments
-        guard arguments.depth <= AgentLimits.valueDepthMax, JSON.encode(arguments).count <= ActorMessage.bytesMax else {
+        let exact = call.exact.map { Array(#","exact":"#.utf8) + JSON.encode($0) } ?? []
+        guard max(arguments.depth, call.exact?.depth ?? 0) <= AgentLimits.valueDepthMax,
+            JSON.encode(arguments).count + exact.count <= ActorMessage.bytesMax
+        else {
             throw AgentError(
                 .invalidArgument,
                 "the arguments for \(path) have more than \(ActorMessage.bytesMax >> 10) KiB or "
@@ -112,6 +115,7 @@ struct ActorStep {
         if let method = call.method {
             guard let hub = engine.workers else { throw AgentError(.unsupported, "this node takes no workers") }
             body = try ActorMethods(mesh: engine.mesh, hub: hub).body(calling: method, with: body, at: path)
+            body.insert(contentsOf: exact, at: body.count - 1)
         }
         return ActorMessage(
             path: path.description, body: try JSON.decode(RawJSON.self, from: body), waits: waits,
@@ -151,7 +155,7 @@ extension RunContext {
     package func methods(ofActor path: String) throws -> [ActorContract.Method] {
         let attempt = try self.attemptForActors()
         let definition = try attempt.ownersService.permissions.actor(at: path).definition
-        return attempt.service.engine.workers?.spec(of: definition)?.contract?.methods ?? []
+        return attempt.service.engine.workers?.spec(of: definition)?.contract?.methods?.map(\.shown) ?? []
     }
 
     private func attemptForActors() throws(AgentError) -> Attempt {

@@ -59,6 +59,12 @@ public struct Agent: Sendable {
 }
 
 extension Agent {
+    /// The shape of the input. A worker may have the node enforce less, and check the rest itself.
+    package var declaredSchema: JSONSchema? {
+        guard let declared = self.inputSchema?.json["x-declared"] else { return self.inputSchema }
+        return (try? JSONSchema(declared)) ?? self.inputSchema
+    }
+
     /// The rate comes last, so that runs that wait for their key's limit do not hold up the others.
     func gates(at name: String, in engine: Engine) throws(MeshError) -> [Gate] {
         let rate = self.flowControl?.rate

@@ -122,7 +122,7 @@ extension Attempt: RunHost {
             guard schema.depth <= AgentLimits.valueDepthMax,
                 JSON.encode([.string(prompt), schema]).count <= AgentLimits.answerBytesMax
             else { throw AgentError(.tooLarge, "a question has at most \(AgentLimits.answerBytesMax >> 10) KiB") }
-            do { _ = try JSONSchema(schema) } catch {
+            do { _ = try JSONSchema(Question.enforced(of: schema)) } catch {
                 throw AgentError(.invalidArgument, "the schema of the question is invalid: \(error)")
             }
             if let problem = approvers?.problem { throw AgentError(.invalidArgument, "approvers \(problem)") }

@@ -64,7 +64,7 @@ extension EventReader {
         case .asked(let question):
             // The question of a descendant is an event of each run up to the root, as their status is.
             self.add(
-                .inputRequired, JSONValue(encoding: history.asked[question.id] ?? question),
+                .inputRequired, JSONValue(encoding: (history.asked[question.id] ?? question).shown),
                 step: question.run == history.id ? question.step : nil,
                 in: history)
         case .settled, .wrote, .earlier, .parted: break

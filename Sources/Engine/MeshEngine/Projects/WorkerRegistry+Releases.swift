@@ -16,7 +16,7 @@ extension WorkerRegistry {
     /// What a switch stores in place of a definition. A pinned agent stays unless the new code has its version.
     package func keepingPin(_ definition: ActorDefinition) throws -> ActorDefinition {
         if case .named(WorkerActorSpec.kind, _) = definition.handler {
-            return self.remembering(definition, in: definition)
+            return self.remembering(definition, in: definition, isNew: true)
         }
         guard case .named(Self.kind, let bytes) = definition.handler,
             let stored = self.storedSpec(of: ActorDefinition.name(inKey: definition.name)), let pinned = stored.pinned

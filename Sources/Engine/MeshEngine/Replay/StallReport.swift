@@ -79,7 +79,7 @@ struct StallReport {
 
     private func input(of step: RunHistory.Step, in history: RunHistory) async -> JSONValue? {
         if let question = history.question(at: step.start.key) {
-            return ["prompt": .string(question.prompt), "schema": question.schema]
+            return ["prompt": .string(question.prompt), "schema": question.shown.schema]
         }
         if let child = step.start.child { return try? await self.attempt.service.actors.start(ofRun: child)?.input }
         return history.recordedInput(of: step)

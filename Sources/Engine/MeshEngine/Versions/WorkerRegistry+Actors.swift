@@ -2,10 +2,10 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshJournal
 internal import MeshMailboxes
-internal import MeshPlacement
+package import MeshPlacement
 internal import MeshRuns
 internal import MeshStore
-internal import MeshWorkers
+package import MeshWorkers
 
 // Like an agent, an actor has one stored contract: that of the version that gets its activations.
 extension WorkerRegistry {
@@ -59,9 +59,9 @@ extension WorkerRegistry {
     func definitionToStore(forActor own: ActorDefinition, isNew: Bool) -> ActorDefinition {
         guard let spec = WorkerActorSpec(own), let stored = self.mesh.definition(named: own.name),
             let storedSpec = self.hub.spec(of: stored)
-        else { return self.remembering(own, in: own) }
+        else { return self.remembering(own, in: own, isNew: isNew) }
         let attached = self.hub.workers(of: stored).compactMap { $0.actorCode?[storedSpec.name] }
-        let kept = self.remembering(own, in: stored)
+        let kept = self.remembering(own, in: stored, isNew: isNew)
         let version = spec.contract?.version
         let current = (WorkerActorSpec(kept)?.versions ?? ActorVersions()).current(
             among: attached.compactMap(\.version) + [version].compactMap(\.self))
@@ -72,23 +72,54 @@ extension WorkerRegistry {
             storedSpec.contract?.version == version && attached.contains { $0.has(storedSpec.contract) }
             && (storedSpec.contract?.methods != nil || spec.contract?.methods == nil)
         let takesOver = version == current && !isOutranked && (isNew || !isServed)
-        return takesOver ? self.remembering(own, in: own) : kept
+        return takesOver ? self.remembering(own, in: own, isNew: isNew) : kept
     }
 
     /// `definition` with the stored versions, to which those of `own` are added.
-    func remembering(_ own: ActorDefinition, in definition: ActorDefinition) -> ActorDefinition {
+    ///
+    /// - Parameter isNew: the code has just arrived. Attached workers that disagree thus do not overwrite each other.
+    func remembering(_ own: ActorDefinition, in definition: ActorDefinition, isNew: Bool) -> ActorDefinition {
         // A class that is renamed keeps its actors, whose state may be from any of the earlier versions.
-        let stored =
-            self.mesh.definition(named: own.name)
-            ?? self.mesh.definitions(ofKind: WorkerActorSpec.kind).first { $0.path.shape == own.path.shape }
+        let stored = self.mesh.definition(named: own.name) ?? self.storedActor(atPathOf: own)
         var versions = stored.flatMap(self.hub.spec)?.versions ?? ActorVersions()
-        if let contract = WorkerActorSpec(own)?.contract { versions.add(contract) }
+        if let contract = WorkerActorSpec(own)?.contract {
+            let isUnseen = !versions.seen.contains { $0 == contract.version }
+            if isNew || isUnseen, self.mesh.supports(.currentFormats) { versions.noteCompatibility(of: contract) }
+            versions.add(contract)
+        }
         return Self.definition(definition, with: versions)
+    }
+
+    /// The definition whose actors have the paths of this one, whatever its name.
+    func storedActor(atPathOf own: ActorDefinition) -> ActorDefinition? {
+        self.mesh.definitions(ofKind: WorkerActorSpec.kind).first { $0.path.shape == own.path.shape }
+    }
+
+    /// Throws if the code would hide a stored value. Returns why messages wait under it, if they do.
+    @discardableResult
+    package func checkTakeover(by own: ActorDefinition, _ way: ActorTakeover.Way) throws -> String? {
+        guard let next = WorkerActorSpec(own)?.contract, let stored = self.storedActor(atPathOf: own),
+            let spec = self.hub.spec(of: stored), let takeover = ActorTakeover(of: spec)
+        else { return nil }
+        try takeover.check(next, by: way)
+        return takeover.obstacle(to: next.version)
+    }
+
+    /// The refusal of a path that another name has, with the advice for a class that was only renamed.
+    func offeringOldName(in error: MeshError, for actors: [ActorDefinition]) -> MeshError {
+        let others = actors.compactMap(self.storedActor(atPathOf:)).filter { other in
+            !actors.contains { $0.name == other.name } && error.message.hasSuffix(" " + other.name)
+        }
+        guard let other = others.first else { return error }
+        var error = error
+        error.hint = "if you have renamed the class, keep name=\"\(other.name)\"; otherwise \(error.hint)"
+        return error
     }
 
     private static func definition(_ definition: ActorDefinition, with versions: ActorVersions) -> ActorDefinition {
         guard var spec = WorkerActorSpec(definition) else { return definition }
         spec.versions = versions == ActorVersions() ? nil : versions
+        spec.contract = spec.contract?.stored
         var definition = definition
         definition.handler = .named(kind: WorkerActorSpec.kind, spec: JSON.encode(spec))
         return definition
@@ -109,7 +140,9 @@ extension WorkerRegistry {
     }
 
     /// Names the given version that gets the activations while it is attached. Nil leaves the choice to the mesh.
-    public func pin(actor name: String, to version: String?) async throws {
+    ///
+    /// - Parameter isForced: also if that version cannot read the states of the current one.
+    public func pin(actor name: String, to version: String?, isForced: Bool = false) async throws {
         guard let definition = self.mesh.definition(named: name), let spec = self.hub.spec(of: definition) else {
             throw MeshError(
                 .notFound, "no worker has registered an actor '\(name.prefix(64))'",
@@ -130,6 +163,9 @@ extension WorkerRegistry {
         }
         var versions = spec.versions ?? ActorVersions()
         guard versions.pinned != version else { return }
+        if version != nil, !isForced, let obstacle = ActorTakeover(of: spec)?.obstacle(to: version) {
+            throw MeshError(.conflict, obstacle, hint: "add --force to pin it anyway")
+        }
         versions.pinned = version
         try await self.apply([Self.definition(definition, with: versions)])
     }

@@ -33,7 +33,7 @@ extension WorkerExecution {
                 endUser: frame.isForEndUser ?? false)
             return result(
                 try await self.run.ask(
-                    frame.prompt, schema: frame.schema ?? [:], timeout: timeout,
+                    frame.prompt, schema: frame.schema ?? [:], accepting: frame.accepts, timeout: timeout,
                     approvers: rule == Approvers() ? nil : rule, key: key))
         case .receive(let frame):
             let step = StepIdentity(key: key, kind: .signal, name: frame.name, input: nil)

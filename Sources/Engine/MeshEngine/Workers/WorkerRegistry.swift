@@ -289,8 +289,19 @@ public struct WorkerRegistry: Sendable {
             if existing != definition, !isDeployed { changed.append(definition) }
         }
         try await self.preview(specs.map(Self.definition))
-        if !changed.isEmpty, !self.hub.isRetired(hello) { try await self.apply(changed) }
+        if !self.hub.isRetired(hello) { try await self.store(changed, ofWorkerWith: own) }
         return (Contracts(agents: specs, actors: own), definitions.map(\.name))
+    }
+
+    /// Stores the definitions that a new worker changes, unless one of its actors would hide a stored value.
+    private func store(_ changed: [ActorDefinition], ofWorkerWith actors: [ActorDefinition]) async throws {
+        guard !changed.isEmpty else { return }
+        for actor in actors where changed.contains(where: { $0.name == actor.name }) {
+            if self.storedActor(atPathOf: actor)?.name == actor.name { try self.checkTakeover(by: actor, .worker) }
+        }
+        do { try await self.apply(changed) } catch let error as MeshError where error.code == .conflict {
+            throw self.offeringOldName(in: error, for: actors)
+        }
     }
 
     func spec(from json: JSONValue, worker: String?, as caller: Caller) throws -> FunctionSpec {

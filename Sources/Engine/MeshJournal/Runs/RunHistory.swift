@@ -219,7 +219,8 @@ public struct RunHistory: Sendable {
             status: self.status, input: self.record.redactor.redact(self.input), output: self.output,
             error: self.end?.error, usage: ordered.reduce(Usage()) { $0 + ($1.end?.usage ?? Usage()) },
             attempts: self.attempt?.number ?? 0,
-            parent: self.record.parent?.run, question: self.questions.first, questions: self.questions, steps: steps,
+            parent: self.record.parent?.run, question: self.questions.first?.shown,
+            questions: self.questions.map(\.shown), steps: steps,
             created: wallTime(self.record.created),
             ended: self.end.map { wallTime($0.at) }, waitingFor: self.end == nil ? WaitingText(run: self).text : nil,
             traceID: self.record.trace?.id)
@@ -262,7 +263,7 @@ public struct RunHistory: Sendable {
     }
 
     package func view(of step: Step) -> StepView {
-        let question = step.start.kind == .question ? self.question(at: step.start.key) : nil
+        let question = step.start.kind == .question ? self.question(at: step.start.key)?.shown : nil
         let answer = question.flatMap { _ in step.end?.result }.flatMap {
             try? JSON.decode(Answer.self, from: $0.bytes)
         }

@@ -8,6 +8,8 @@ package struct ActorCall: Codable, Sendable {
     /// Without a method, `arguments` is the whole body.
     package var method: String?
     package var arguments: JSONValue?
+    /// An SDK's notes on what the JSON of a method's arguments lacks. They go with the message, and are not in `input`.
+    package var exact: JSONValue?
     /// With false, the step ends as soon as the message is sent.
     package var waits: Bool?
     /// In milliseconds. It ends a step that waits, and leaves the message as it is. Any other message expires then.
@@ -24,7 +26,7 @@ package struct ActorCall: Codable, Sendable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case name, path, method, serves
+        case name, path, method, exact, serves
         case arguments = "args"
         case waits = "wait"
         case timeout = "timeout_ms"

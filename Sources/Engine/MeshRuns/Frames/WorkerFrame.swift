@@ -171,6 +171,8 @@ package enum WorkerFrame: Sendable {
     package struct Ask: Codable, Sendable {
         package var prompt: String
         package var schema: JSONValue?
+        /// What the node enforces in place of `schema`, since the worker checks the answer.
+        package var accepts: JSONValue?
         package var timeout: UInt64?
         /// Patterns for the names of the callers that may answer.
         package var approvers: [String]?
@@ -186,7 +188,7 @@ package enum WorkerFrame: Sendable {
         }
 
         private enum CodingKeys: String, CodingKey {
-            case prompt, schema, approvers, serves
+            case prompt, schema, accepts, approvers, serves
             case excludesOwner = "exclude_owner"
             case isForEndUser = "end_user"
             case timeout = "timeout_ms"

@@ -12,6 +12,13 @@ public struct ActorContract: Codable, Hashable, Sendable {
         public var outputSchema: JSONValue?
         public var readonly: Bool?
 
+        /// The method with the schema that its code declares, in place of the wider one that the node enforces.
+        public var shown: Method {
+            var shown = self
+            shown.inputSchema = self.inputSchema?["x-declared"] ?? self.inputSchema
+            return shown
+        }
+
         private enum CodingKeys: String, CodingKey {
             case name, description, readonly
             case inputSchema = "input_schema"
@@ -41,10 +48,21 @@ public struct ActorContract: Codable, Hashable, Sendable {
     public var methods: [Method]?
     public var stateSchema: JSONValue?
     public var watchable: Bool?
+    /// Whether the code has a migration. Nil if its SDK does not say.
+    var migrates: Bool?
+    /// The version before this one may go on with its states, despite the migration.
+    var isRollbackSafe: Bool?
     var timeoutMilliseconds: UInt32?
     var retry: Retry?
 
     public init() {}
+
+    /// The contract as a definition keeps it. `ActorVersions` remembers what it says of migrations.
+    public var stored: ActorContract {
+        var stored = self
+        (stored.migrates, stored.isRollbackSafe) = (nil, nil)
+        return stored
+    }
 
     /// The limit of one turn.
     public var timeout: Duration? { self.turnMilliseconds.map { .milliseconds($0) } }
@@ -89,7 +107,8 @@ public struct ActorContract: Codable, Hashable, Sendable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case description, version, methods, watchable, retry
+        case description, version, methods, watchable, retry, migrates
+        case isRollbackSafe = "safe_rollback"
         case stateSchema = "state_schema"
         case timeoutMilliseconds = "timeout_ms"
     }

@@ -53,6 +53,8 @@ struct ActorLinker: Sendable {
 
     var isSearching: Bool { self.searchDeadline != nil }
 
+    var isReplaced: Bool { self.actor.isReplaced(at: self.path, in: self.hub) }
+
     func isCurrent(_ number: Int) -> Bool { self.link != nil && self.number == number }
 
     // MARK: Choosing
@@ -122,9 +124,10 @@ struct ActorLinker: Sendable {
         if self.task == nil, let connection = hub.state.withLock({ $0.table.takeLocal(target) }) {
             return self.take(.local(connection: connection, route), for: wanted, in: runner)
         }
-        self.task = Task { [earlier = self.task, receiver = self.receiver(runner)] in
+        self.task = Task {
+            [earlier = self.task, served = self.actor, path = self.path, receiver = self.receiver(runner)] in
             func keepsWaiting(after waited: Duration) -> Bool {
-                .now < deadline && hub.rosterChanges.version == roster
+                .now < deadline && hub.rosterChanges.version == roster && !served.isReplaced(at: path, in: hub)
                     && (route.instance == nil || waited < .seconds(1))
             }
             await earlier?.value
@@ -153,7 +156,9 @@ struct ActorLinker: Sendable {
         case .piped(let link): return self.activate(through: link)
         case .nothing:
             self.task = nil
-            guard let deadline = self.searchDeadline.take(), .now < deadline, !self.hub.mesh.isDraining else {
+            guard let deadline = self.searchDeadline.take(), .now < deadline, !self.hub.mesh.isDraining,
+                !self.isReplaced
+            else {
                 return .failed
             }
             return self.search(for: wanted, within: deadline - .now, in: runner)

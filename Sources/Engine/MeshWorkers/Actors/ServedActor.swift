@@ -19,6 +19,12 @@ final class ServedActor: Sendable {
         self.methods = spec.contract?.methodSet
     }
 
+    /// Whether a definition of another name has the path now, as after a class was renamed.
+    func isReplaced(at path: ActorPath, in hub: WorkerHub) -> Bool {
+        guard let current = hub.mesh.allDefinitions.resolve(path)?.definition else { return false }
+        return current.name != self.definition.name
+    }
+
     /// What the turn asks of the code. Only a method may see a message or a state that is not committed.
     func need(of order: TurnOrder) -> ActorRoute.Need {
         let need = ActorRoute.Need(order.envelope, to: self.spec)
@@ -38,6 +44,9 @@ final class ServedActor: Sendable {
         ]
         if let newer = self.spec.versions?.newer(than: code?.version), !newer.isEmpty {
             frame["newer_versions"] = .array(newer.map { .string($0) })
+        }
+        if let compatible = self.spec.versions?.compatible(with: code?.version), !compatible.isEmpty {
+            frame["compatible_versions"] = .array(compatible.map { .string($0) })
         }
         return JSON.encode(JSONValue.object(frame))
     }

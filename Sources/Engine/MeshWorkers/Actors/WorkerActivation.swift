@@ -124,6 +124,7 @@ struct WorkerActivation: Sendable {
     private mutating func follow(_ progress: ActorLinker.Progress) {
         switch progress {
         case .searching: break
+        case .failed where self.phase == .starting && self.linker.isReplaced: self.end(nil)
         case .failed where self.phase == .starting:
             self.end(
                 HandlerStartError(

@@ -42,6 +42,8 @@ public struct ActorVersions: Codable, Hashable, Sendable {
     /// The methods of any version. A message for one of these waits for a worker that has it.
     public private(set) var methods: [String] = []
     public var pinned: String?
+    /// The versions whose states the version before them may use.
+    private var compatible: [String]?
 
     public init() {}
 
@@ -52,6 +54,20 @@ public struct ActorVersions: Codable, Hashable, Sendable {
         }
         let new = (contract.methods ?? []).map(\.name).filter { !self.methods.contains($0) }
         self.methods = (self.methods + new).suffix(Self.methodsMax)
+    }
+
+    /// Notes whether older code may use the states of this code. Call it before `add`.
+    ///
+    /// A version that is known stays incompatible when its migration is removed, since it has migrated states.
+    public mutating func noteCompatibility(of contract: ActorContract) {
+        guard let version = contract.version, let migrates = contract.migrates else { return }
+        let known = self.compatible ?? []
+        let hasNeverMigrated = !migrates && (known.contains(version) || !self.seen.contains(version))
+        let isCompatible = hasNeverMigrated || contract.isRollbackSafe == true
+        guard isCompatible != known.contains(version) else { return }
+        let others = known.filter { $0 != version && self.seen.contains($0) }
+        let all = isCompatible ? others + [version] : others
+        self.compatible = all.isEmpty ? nil : all
     }
 
     /// The given version that gets the activations. Nil if none is attached.
@@ -65,5 +81,15 @@ public struct ActorVersions: Codable, Hashable, Sendable {
         Array(self.seen.dropFirst(self.seen.firstIndex { $0 == version }.map { $0 + 1 } ?? 0))
     }
 
-    private enum CodingKeys: String, CodingKey { case seen, methods, pinned }
+    /// The newer versions whose states this version may use: all before the first one with an unsafe migration.
+    func compatible(with version: String?) -> [String] {
+        Array(self.newer(than: version).prefix { self.compatible?.contains($0) == true })
+    }
+
+    /// The newer versions whose states this version may not use.
+    func incompatible(with version: String?) -> [String] {
+        Array(self.newer(than: version).dropFirst(self.compatible(with: version).count))
+    }
+
+    private enum CodingKeys: String, CodingKey { case seen, methods, pinned, compatible }
 }

@@ -17,6 +17,11 @@ public enum ExecLine {
             let isTransactional = retry?.isTransactional == true
             let isRefusal = isTransactional && self.final?.bool == true
             let message = clipped(self.message, toBytes: 4_096)
+            // Newer code has migrated the state, so the message waits for that code.
+            if isTransactional, !isRefusal, self.code == "newer_state" {
+                let hint = clipped(self.hint?.string ?? "", toBytes: 4_096)
+                return .refused(MeshError(.unavailable, message, hint: hint), as: .postponed)
+            }
             var error = MeshError(
                 .handlerFailed, isRefusal ? message : "\(clipped(self.code, toBytes: 128)): \(message)",
                 hint: isRefusal ? self.hint?.string ?? "" : "", accepted: .yes)

@@ -1,0 +1,67 @@
+internal import MeshAPI
+package import MeshCore
+
+/// Decides whether other code may take over the stored states of an actor type.
+package struct ActorTakeover {
+    package enum Way { case worker, deploy, rollback }
+
+    private static let migrationHint = "give the actor a new version with a migrate"
+
+    private let name: String
+    private let current: ActorContract
+    private let versions: ActorVersions
+
+    /// Nil for an actor without methods, whose state has neither a schema nor migrations.
+    package init?(of stored: WorkerActorSpec) {
+        guard let contract = stored.contract, contract.methods != nil else { return nil }
+        self.name = stored.name
+        self.current = contract
+        self.versions = stored.versions ?? ActorVersions()
+    }
+
+    /// Why this version cannot use the states of the current one. Nil if it can.
+    package func obstacle(to version: String?) -> String? {
+        let incompatible = self.versions.incompatible(with: version)
+        guard let current = self.current.version, incompatible.contains(current) else { return nil }
+        let older = version.map { "version \($0)" } ?? "code without a version"
+        return
+            "version \(incompatible[0]) of the actor \(self.name) may have migrated states, which \(older) cannot read; "
+            + "the messages of those actors wait under it"
+    }
+
+    /// Throws if the code would hide a stored value, or could not load one.
+    package func check(_ next: ActorContract, by way: Way) throws(MeshError) {
+        // Such code refuses the states that it cannot read.
+        guard self.obstacle(to: next.version) == nil else { return }
+        if let version = next.version, version != self.current.version {
+            let isOlder = self.versions.seen.contains(version) && self.isBeforeCurrent(version)
+            guard !isOlder, next.migrates == false else { return }
+            if !self.versions.seen.contains(version),
+                let migrated = self.versions.incompatible(with: self.current.version).first
+            {
+                throw self.refusal("has no migrate for the states of version \(migrated)", hint: Self.migrationHint)
+            }
+        }
+        guard let old = self.current.stateSchema, let new = next.stateSchema else { return }
+        let change = StateSchemaChange(from: old, to: new)
+        // Code that only lacks fields may be the code from before they were added, and it keeps their keys.
+        let mayBeEarlier =
+            way == .rollback || way == .worker && (next.version == nil || next.version == self.current.version)
+        if let field = change.dropped, !mayBeEarlier || change.added != nil {
+            throw self.refusal("does not read the stored field '\(field.prefix(200))'", hint: Self.migrationHint)
+        }
+        if let field = change.required, way != .rollback {
+            throw self.refusal(
+                "requires the field '\(field.prefix(200))', which the stored states lack",
+                hint: "make the field optional, or " + Self.migrationHint)
+        }
+    }
+
+    private func isBeforeCurrent(_ version: String) -> Bool {
+        self.versions.newer(than: version).contains { $0 == self.current.version }
+    }
+
+    private func refusal(_ reason: String, hint: String) -> MeshError {
+        MeshError(.conflict, "this code of the actor \(self.name) \(reason)", hint: hint)
+    }
+}
