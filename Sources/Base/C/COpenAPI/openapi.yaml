@@ -2185,14 +2185,21 @@ paths:
       summary: Move the actors of a type to one version, or with null to the newest again.
       requestBody:
         required: true
-        content: {application/json: {schema: {type: object, required: [version], properties: {version: {type: [string, 'null']}}}}}
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [version]
+              properties:
+                version: {type: [string, 'null']}
+                force: {type: boolean, description: Pins a version that cannot read the stored states.}
       responses: {'204': {description: Done}, default: *error}
   /v1/watch/{path}:
     parameters: [{$ref: '#/components/parameters/Rest'}]
     get:
       operationId: watchActor
       tags: [Actors]
-      summary: Follow an actor's state. Each event `state` has `path`, `version` and `state`.
+      summary: Follow an actor's state. Each event `state` has `path`, `version`, `state` and `code_version`.
       responses: {'200': {description: OK, content: {text/event-stream: {}}}, default: *error}
   /v1/explain/{path}:
     parameters: [{$ref: '#/components/parameters/Rest'}]
@@ -3873,6 +3880,7 @@ components:
         serial: {type: integer, description: Counts the project's switches. This one fails if another comes between.}
         began: {type: string}
         rollback: {type: boolean}
+        force: {type: boolean, description: The client sets it to roll back to code that cannot read the stored states of an actor.}
         needs_code: {type: boolean, description: The archive must be stored before the switch.}
         variables: {type: array, items: {type: string}, description: The names of a deploy's variables.}
         secrets: {type: array, items: {type: string}, description: The names of those that are redacted.}
