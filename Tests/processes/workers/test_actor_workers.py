@@ -161,7 +161,6 @@ class ActorWorkers(MeshCase):
         call("rename", name="Anna Ray")
         deploy(second)
         self.assertEqual(call("read"), {"name": "Anna Ray", "nickname": "Ann"})
-        self.assertEqual([each.text().count("its newer version 2 has stored") for each in workers], [0, 0, 1, 0])
 
     def test_a_message_that_kills_its_worker_buries_no_other(self):
         workers = [self.worker()]

@@ -266,7 +266,7 @@ class TypedActors(AgentCase):
 
         new, migrations = AgentMesh(data=self.node.data, drain_timeout=2), []
 
-        @new.actor("/counters/{id}", name="counter", version="2")
+        @new.actor("/counters/{id}", name="counter", version="2", safe_rollback=True)
         class Second(Actor[Tagged]):
             def migrate(self, state, from_version):
                 migrations.append((dict(state), from_version))

@@ -95,14 +95,14 @@ class ActorCall(Generic[Reply]):
         file, line = self._place
         return TypeError(f"the call of {self.method} on {self.path} at {file}:{line} {problem}; {_USES}")
 
-    def _exact(self, reply: ReplyForm | None = None) -> dict[str, Any]:
+    def _exact(self, reply: Literal["checked", "noted"] | None = None) -> dict[str, Any]:
         """The member `exact` of the message, if it needs one."""
         exact: dict[str, Any] = {"args": self._note} if self._note else {}
         if reply is not None and not is_plain(self._returns):
             exact["reply"] = reply
         return {"exact": exact} if exact else {}
 
-    def _body(self, reply: ReplyForm | None = None) -> dict[str, Any]:
+    def _body(self, reply: Literal["checked", "noted"] | None = None) -> dict[str, Any]:
         self._refuse_loss()
         return {"$method": self.method, "args": self.args, **self._exact(reply)}
 

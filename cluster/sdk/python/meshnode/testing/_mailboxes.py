@@ -58,7 +58,7 @@ class Mailbox:
         elif "cron" in timer:
             self.timers[name] = (next_occurrence(timer["cron"], now), timer)
         elif not timer.get("cancel"):
-            self.timers[name] = (now + timer.get("after_ms", timer.get("every_ms", 0)) / 1000, timer)
+            self.timers[name] = (now + timer["after_ms" if "after_ms" in timer else "every_ms"] / 1000, timer)
 
     def _set_dated(self, name: str, due: float, timer: Frame, now: float) -> None:
         last, count = self._overdue.pop(name, (0, 0))
