@@ -105,7 +105,7 @@ class Draft:
         fields = encode_fields(data)
         if _json.join(fields) != whole:  # A model may be set to write NaN, which is not JSON.
             _json.encode_result(data, None, model.what)
-        changed = {key for key in fields | before if fields.get(key) != before.get(key)}
+        changed = {key for key, _ in fields.items() ^ before.items()}
         if before is not raw:
             if (unknown := self._unknown) is not None and unknown.names and changed:
                 unknown.restore(state, data, unknown.names if kept is None else kept)

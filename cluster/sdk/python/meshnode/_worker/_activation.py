@@ -296,7 +296,7 @@ class Activation:
         elif context.kind in ("reply", "failure") and f"on_{context.kind}" not in self._definition.arities:
             return None
         else:
-            action = functools.partial(self._call_hook, message)
+            action = typed.hooks(functools.partial(self._call_hook, message))
         return await typed.with_state(self._instance, self._newer_versions, turn, action)
 
     async def _call_hook(self, message: Any) -> Any:
@@ -324,7 +324,7 @@ class Activation:
             self._instance._actor_context = context
         if typed is not None and self._definition.arities.keys() & {"on_restart", "on_started"}:
             migration = await typed.prepare(self._instance, self._newer_versions)
-            await typed.with_state(self._instance, self._newer_versions, turn, self._call_start_hooks)
+            await typed.with_state(self._instance, self._newer_versions, turn, typed.hooks(self._call_start_hooks))
         else:
             await self._call_start_hooks()
         self._kept = None

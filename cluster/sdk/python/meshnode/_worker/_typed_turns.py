@@ -102,6 +102,15 @@ class TypedTurns:
 
         return execute
 
+    def hooks(self, call: Action) -> Action:
+        """Executes hooks, which must await the actor's methods as a method must."""
+
+        async def execute() -> Any:
+            with checking_awaits():
+                return await call()
+
+        return execute
+
     def newer_state(self, context: ActorContext, newer_versions: Sequence[str]) -> MeshError | None:
         """The error of a turn that must wait, since one of these versions has stored the state."""
         if (version := context.state._decoded(VERSION)) not in newer_versions:
@@ -130,8 +139,7 @@ class TypedTurns:
         draft = self._load(context, newer_versions)
         members["_actor_state"] = draft.state
         try:
-            with checking_awaits():
-                result = await action()
+            result = await action()
             if context._reader is None:
                 self._store(draft, members["_actor_state"], context._state, newer_versions)
             elif draft.differs_from(members["_actor_state"]):
