@@ -11,3 +11,10 @@ public struct Nullable<Value: Codable & Sendable>: Codable, Sendable {
     /// Encodes the value or `null`.
     public func encode(to encoder: any Encoder) throws { try self.wrappedValue.encode(to: encoder) }
 }
+
+extension KeyedDecodingContainer {
+    /// Reads a missing key as null, because a stored record may be older than the field.
+    package func decode<Value>(_ type: Nullable<Value>.Type, forKey key: Key) throws -> Nullable<Value> {
+        Nullable(wrappedValue: try self.decodeIfPresent(Value.self, forKey: key))
+    }
+}

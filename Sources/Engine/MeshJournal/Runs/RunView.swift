@@ -146,13 +146,6 @@ public struct RunView: Boxable, Codable, Sendable {
     }
 }
 
-extension KeyedDecodingContainer {
-    /// Reads a missing key as null.
-    func decode<Value>(_ type: Nullable<Value>.Type, forKey key: Key) throws -> Nullable<Value> {
-        Nullable(wrappedValue: try self.decodeIfPresent(Value.self, forKey: key))
-    }
-}
-
 public struct StepView: Codable, Sendable {
     public var key: String
     public var kind: String
