@@ -59,7 +59,7 @@ extension Engine {
 
     /// Asks each member once, and again for the partitions whose leader was changing.
     package func gather<Query: PartitionQuery>(_ query: Query) async throws -> Query.Result {
-        guard self.mesh.knowsMesh else { return query.merge([]) }
+        try await self.mesh.awaitMesh()
         var missing = query.partitions ?? Set((0..<self.mesh.placement.partitions).map(UInt16.init))
         var results = [Query.Result]()
         var backoff = PollBackoff(for: Self.gatherTimeout)
