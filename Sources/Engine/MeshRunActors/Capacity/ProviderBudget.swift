@@ -46,10 +46,10 @@ package struct ProviderBudget: Codable, Sendable {
     /// What a node has sent without permits.
     package struct Traffic: Codable, Sendable {
         package var count = 0
-        package var since = 0.0
+        package var since: Double
         package var servedSent = 0.0
 
-        package init() {}
+        package init(since: Double = 0) { self.since = since }
     }
 
     package struct Report: Codable, Sendable {
