@@ -81,6 +81,9 @@ package struct Retries: CallerService {
         if !hasStep, history.record.continuation != nil {
             history = try await self.actors.history(of: try await self.service.latest(of: id)) ?? history
         }
+        guard history.record.tags?.evaluation == nil else {
+            throw MeshError(.conflict, "run \(history.id) belongs to an evaluation", hint: "evaluate its case again")
+        }
         try history.checkHasKeptEarlierRuns()
         try history.checkHasRecognizableSteps()
         let isUnfinishedBatch = history.record.rows != nil && history.status != .completed
@@ -263,9 +266,6 @@ package struct Retries: CallerService {
     /// With the agent's current definition, which may have the fix.
     private func request(toRetry history: RunHistory) async throws -> RunRequest {
         let record = history.record
-        guard record.tags?.evaluation == nil else {
-            throw MeshError(.conflict, "run \(history.id) belongs to an evaluation", hint: "evaluate its case again")
-        }
         guard !record.isDraft else {
             throw MeshError(
                 .conflict, "run \(history.id) is of a draft, and a retry would use the applied definition",

@@ -63,7 +63,7 @@ extension RunHistory {
             if self.record.open != nil {
                 "cancel it, and start a new run for the rest"
             } else if let call {
-                "give step \(call) a result with --result, or fork from before the child with --from, which starts it anew"
+                "give step \(call) a result with --result, or start a new run for the rest"
             } else {
                 "start a new run for the rest"
             }
