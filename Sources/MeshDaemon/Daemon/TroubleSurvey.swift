@@ -127,7 +127,6 @@ struct TroubleSurvey: MeshService {
 
     /// Warnings about the runs and actors of the whole mesh, and about the other members' machines.
     func warnings(among members: [Member]) async -> Outcome {
-        guard self.runtime.knowsMesh else { return Outcome() }
         let reports = await withTaskGroup(of: (MemberDescription, Report?).self) { group in
             for member in members.filter({ $0.state == .alive }).map(\.description) {
                 group.addTask {

@@ -77,7 +77,6 @@ public final class AuditLog: Sendable {
     }
 
     private func write(_ command: AuditActor.Command, within timeout: Duration = AuditLog.waitMax) async -> Bool {
-        guard self.mesh.knowsMesh else { return false }
         let actors = ActorClient(mesh: self.mesh)
         return
             (try? await withTimeout(timeout) { try await actors.call(AuditActor.path, command, as: Bool.self).answer })
