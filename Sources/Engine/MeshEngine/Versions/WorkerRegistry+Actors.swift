@@ -81,10 +81,13 @@ extension WorkerRegistry {
     func remembering(_ own: ActorDefinition, in definition: ActorDefinition, isNew: Bool) -> ActorDefinition {
         // A class that is renamed keeps its actors, whose state may be from any of the earlier versions.
         let stored = self.mesh.definition(named: own.name) ?? self.storedActor(atPathOf: own)
-        var versions = stored.flatMap(self.hub.spec)?.versions ?? ActorVersions()
+        let storedSpec = stored.flatMap(self.hub.spec)
+        var versions = storedSpec?.versions ?? ActorVersions()
         if let contract = WorkerActorSpec(own)?.contract {
             let isUnseen = !versions.seen.contains { $0 == contract.version }
-            if isNew || isUnseen, self.mesh.supports(.currentFormats) { versions.noteCompatibility(of: contract) }
+            if isNew || isUnseen, self.mesh.supports(.currentFormats) {
+                versions.noteCompatibility(of: contract, after: storedSpec?.contract)
+            }
             versions.add(contract)
         }
         return Self.definition(definition, with: versions)

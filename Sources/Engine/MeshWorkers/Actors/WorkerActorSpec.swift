@@ -59,10 +59,19 @@ public struct ActorVersions: Codable, Hashable, Sendable {
     /// Notes whether older code may use the states of this code. Call it before `add`.
     ///
     /// A version that is known stays incompatible when its migration is removed, since it has migrated states.
-    public mutating func noteCompatibility(of contract: ActorContract) {
+    ///
+    /// - Parameter stored: the contract that the definition has had until now.
+    public mutating func noteCompatibility(of contract: ActorContract, after stored: ActorContract?) {
         guard let version = contract.version, let migrates = contract.migrates else { return }
+        let isUnseen = !self.seen.contains(version)
+        var renames = false
+        if isUnseen || stored?.version == version, let old = stored?.stateSchema, let new = contract.stateSchema {
+            // A field that is renamed with an alias needs no migration, but older code does not find its value.
+            let back = StateSchemaChange(from: new, to: old)
+            renames = back.dropped != nil && back.added != nil
+        }
         let known = self.compatible ?? []
-        let hasNeverMigrated = !migrates && (known.contains(version) || !self.seen.contains(version))
+        let hasNeverMigrated = !migrates && !renames && (known.contains(version) || isUnseen)
         let isCompatible = hasNeverMigrated || contract.isRollbackSafe == true
         guard isCompatible != known.contains(version) else { return }
         let others = known.filter { $0 != version && self.seen.contains($0) }

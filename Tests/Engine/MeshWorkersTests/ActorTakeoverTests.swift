@@ -1,0 +1,49 @@
+import MeshAPI
+import MeshCore
+import MeshWorkers
+import Testing
+
+private let euros = #"{"properties": {"euros": {}}}"#
+
+private func code(_ version: String, _ schema: String, migrates: Bool = false) throws -> ActorContract {
+    let json = #"{"version": "\#(version)", "methods": [], "migrates": \#(migrates), "state_schema": \#(schema)}"#
+    return try JSON.decode(ActorContract.self, from: json.utf8)
+}
+
+/// The rules for an actor that has had these contracts, in this order.
+private func takeover(after contracts: [ActorContract]) throws -> ActorTakeover {
+    var spec = WorkerActorSpec(name: "account", worker: nil)
+    for contract in contracts {
+        var versions = spec.versions ?? ActorVersions()
+        versions.noteCompatibility(of: contract, after: spec.contract)
+        versions.add(contract)
+        spec.contract = contract.stored
+        spec.versions = versions
+    }
+    let stored = try JSON.decode(WorkerActorSpec.self, from: JSON.encode(spec))
+    return try #require(ActorTakeover(of: stored))
+}
+
+/// Why the code is refused, or an empty text.
+private func refusal(of next: ActorContract, by way: ActorTakeover.Way, _ rules: ActorTakeover) -> String {
+    do { try rules.check(next, by: way) } catch { return error.message }
+    return ""
+}
+
+@Suite("Code that takes over the states of an actor")
+struct ActorTakeoverTests {
+    @Test("older code may use the states of a version that adds a field, but not of one that renames it")
+    func alias() throws {
+        let first = try code("1", euros)
+        let added = try code("2", #"{"properties": {"euros": {}, "note": {}}}"#)
+        let renamed = try code("2", #"{"properties": {"cents": {}}, "x-reads": ["euros"]}"#)
+        let original = try takeover(after: [first])
+        #expect(refusal(of: renamed, by: .deploy, original).isEmpty)
+        let harmless = try takeover(after: [first, added, added])
+        #expect(harmless.obstacle(to: "1") == nil)
+        for history in [[first, renamed], [first, renamed, renamed], [first, added, renamed]] {
+            let rules = try takeover(after: history)
+            #expect(rules.obstacle(to: "1") != nil)
+        }
+    }
+}
