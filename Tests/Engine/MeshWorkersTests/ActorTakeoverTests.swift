@@ -46,4 +46,14 @@ struct ActorTakeoverTests {
             #expect(rules.obstacle(to: "1") != nil)
         }
     }
+
+    @Test("a new version is checked, also if older code cannot read the current states")
+    func newVersion() throws {
+        let first = try code("1", euros)
+        let second = try code("2", euros, migrates: true)
+        let rules = try takeover(after: [first, second])
+        let dropping = try code("3", #"{"properties": {"other": {}}}"#)
+        #expect(rules.obstacle(to: "3") == nil)
+        #expect(refusal(of: dropping, by: .deploy, rules).contains("stored field 'euros'"))
+    }
 }

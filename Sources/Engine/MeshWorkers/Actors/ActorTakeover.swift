@@ -21,6 +21,8 @@ package struct ActorTakeover {
 
     /// Why this version cannot use the states of the current one. Nil if it can.
     package func obstacle(to version: String?) -> String? {
+        // A version that the mesh has yet to see will be the newest.
+        if let version, !self.versions.seen.contains(version) { return nil }
         let incompatible = self.versions.incompatible(with: version)
         guard let current = self.current.version, incompatible.contains(current) else { return nil }
         let older = version.map { "version \($0)" } ?? "code without a version"
