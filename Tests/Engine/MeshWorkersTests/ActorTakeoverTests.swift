@@ -4,6 +4,7 @@ import MeshWorkers
 import Testing
 
 private let euros = #"{"properties": {"euros": {}}}"#
+private let cents = #"{"properties": {"cents": {}}}"#
 
 private func code(_ version: String, _ schema: String, migrates: Bool = false) throws -> ActorContract {
     let json = #"{"version": "\#(version)", "methods": [], "migrates": \#(migrates), "state_schema": \#(schema)}"#
@@ -55,5 +56,22 @@ struct ActorTakeoverTests {
         let dropping = try code("3", #"{"properties": {"other": {}}}"#)
         #expect(rules.obstacle(to: "3") == nil)
         #expect(refusal(of: dropping, by: .deploy, rules).contains("stored field 'euros'"))
+    }
+
+    @Test("a migration that has removed a field stays, since an idle actor still needs it")
+    func idleActors() throws {
+        let first = try code("1", euros)
+        let second = try code("2", cents, migrates: true)
+        let rules = try takeover(after: [first, second])
+        let (same, next) = (try code("2", cents), try code("3", cents))
+        #expect(refusal(of: same, by: .deploy, rules).contains("'euros'"))
+        #expect(refusal(of: next, by: .deploy, rules).contains("'euros'"))
+        #expect(refusal(of: next, by: .worker, rules).contains("'euros'"))
+        let migrating = try code("3", cents, migrates: true)
+        #expect(refusal(of: migrating, by: .deploy, rules).isEmpty)
+        let rolledBack = try takeover(after: [first, second, first])
+        #expect(refusal(of: first, by: .deploy, rolledBack).isEmpty)
+        let withoutEarlierStates = try takeover(after: [second])
+        #expect(refusal(of: next, by: .deploy, withoutEarlierStates).isEmpty)
     }
 }

@@ -44,6 +44,11 @@ package struct ActorTakeover {
                 throw self.refusal("has no migrate for the states of version \(migrated)", hint: Self.migrationHint)
             }
         }
+        if let removal = self.versions.removal, self.lacksMigration(next, of: removal, by: way) {
+            throw self.refusal(
+                "has no migrate, and idle actors may still have the field '\(removal.field)'",
+                hint: "keep the migrate of version \(removal.version) for the states from before it")
+        }
         guard let old = self.current.stateSchema, let new = next.stateSchema else { return }
         let change = StateSchemaChange(from: old, to: new)
         // Code that only lacks fields may be the code from before they were added, and it keeps their keys.
@@ -57,6 +62,13 @@ package struct ActorTakeover {
                 "requires the field '\(field.prefix(200))', which the stored states lack",
                 hint: "make the field optional, or " + Self.migrationHint)
         }
+    }
+
+    /// A worker of a known version may be returning after a restart, so it is not refused for this.
+    private func lacksMigration(_ next: ActorContract, of removal: ActorVersions.Removal, by way: Way) -> Bool {
+        guard let version = next.version, next.migrates == false, way != .rollback else { return false }
+        guard self.versions.seen.contains(version) else { return true }
+        return way == .deploy && !self.versions.newer(than: version).contains(removal.version)
     }
 
     private func isBeforeCurrent(_ version: String) -> Bool {

@@ -34,6 +34,14 @@ public struct WorkerActorSpec: Codable, Sendable {
 
 /// What the mesh remembers of all the code that an actor has had.
 public struct ActorVersions: Codable, Hashable, Sendable {
+    /// A field that a migration has removed. An actor that has been idle since then still has it.
+    struct Removal: Codable, Hashable, Sendable {
+        var version: String
+        var field: String
+
+        private enum CodingKeys: String, CodingKey { case version, field }
+    }
+
     private static let seenMax = 128
     private static let methodsMax = 1_024
 
@@ -44,6 +52,8 @@ public struct ActorVersions: Codable, Hashable, Sendable {
     public var pinned: String?
     /// The versions whose states the version before them may use.
     private var compatible: [String]?
+    /// The first one.
+    private(set) var removal: Removal?
 
     public init() {}
 
@@ -69,6 +79,9 @@ public struct ActorVersions: Codable, Hashable, Sendable {
             // A field that is renamed with an alias needs no migration, but older code does not find its value.
             let back = StateSchemaChange(from: new, to: old)
             renames = back.dropped != nil && back.added != nil
+            if migrates, isUnseen, self.removal == nil, let field = StateSchemaChange(from: old, to: new).dropped {
+                self.removal = Removal(version: version, field: String(field.prefix(200)))
+            }
         }
         let known = self.compatible ?? []
         let hasNeverMigrated = !migrates && !renames && (known.contains(version) || isUnseen)
@@ -100,5 +113,5 @@ public struct ActorVersions: Codable, Hashable, Sendable {
         Array(self.newer(than: version).dropFirst(self.compatible(with: version).count))
     }
 
-    private enum CodingKeys: String, CodingKey { case seen, methods, pinned, compatible }
+    private enum CodingKeys: String, CodingKey { case seen, methods, pinned, compatible, removal }
 }
