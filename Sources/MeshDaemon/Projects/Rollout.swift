@@ -197,7 +197,8 @@ private struct Rollout {
     private func checkTakeovers(by contracts: [ActorDefinition]) throws -> [String] {
         let registry = self.service.registry
         guard self.change.isRollback else {
-            return try contracts.compactMap { try registry.checkTakeover(by: $0, .deploy) }
+            for contract in contracts { try registry.checkTakeover(by: contract, .deploy) }
+            return []
         }
         var problems: [String] = []
         for contract in contracts {

@@ -74,4 +74,13 @@ struct ActorTakeoverTests {
         let withoutEarlierStates = try takeover(after: [second])
         #expect(refusal(of: next, by: .deploy, withoutEarlierStates).isEmpty)
     }
+
+    @Test("a deploy of the code from before a migration is refused, and its worker may attach")
+    func olderDeploy() throws {
+        let first = try code("1", euros)
+        let second = try code("2", cents, migrates: true)
+        let rules = try takeover(after: [first, second])
+        #expect(refusal(of: first, by: .deploy, rules).contains("version 1 cannot read"))
+        #expect(refusal(of: first, by: .worker, rules).isEmpty)
+    }
 }

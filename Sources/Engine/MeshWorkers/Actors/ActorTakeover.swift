@@ -33,8 +33,13 @@ package struct ActorTakeover {
 
     /// Throws if the code would hide a stored value, or could not load one.
     package func check(_ next: ActorContract, by way: Way) throws(MeshError) {
-        // Such code refuses the states that it cannot read.
-        guard self.obstacle(to: next.version) == nil else { return }
+        if let obstacle = self.obstacle(to: next.version) {
+            // Such code refuses the states that it cannot read. A rollback reports that, and can be forced.
+            guard way == .deploy, next.methods != nil else { return }
+            throw MeshError(
+                .conflict, obstacle,
+                hint: "give this code a new version whose migrate converts the states back, or roll back with --force")
+        }
         if let version = next.version, version != self.current.version {
             let isOlder = self.versions.seen.contains(version) && self.isBeforeCurrent(version)
             guard !isOlder, next.migrates == false else { return }
