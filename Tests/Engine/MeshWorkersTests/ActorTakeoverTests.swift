@@ -83,4 +83,13 @@ struct ActorTakeoverTests {
         #expect(refusal(of: first, by: .deploy, rules).contains("version 1 cannot read"))
         #expect(refusal(of: first, by: .worker, rules).isEmpty)
     }
+
+    @Test("a required field is new only if the earlier schema was complete", arguments: [true, false])
+    func requiredField(wasPartial: Bool) throws {
+        func list(of element: String) -> String { #"{"properties": {"lines": {"items": \#(element)}}}"# }
+        let old = try code("1", list(of: #"{"properties": {"kind": {}}, "x-reads": \#(wasPartial)}"#))
+        let new = try code("1", list(of: #"{"properties": {"kind": {}, "score": {}}, "required": ["score"]}"#))
+        let rules = try takeover(after: [old])
+        #expect(refusal(of: new, by: .deploy, rules).isEmpty == wasPartial)
+    }
 }

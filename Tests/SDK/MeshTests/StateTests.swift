@@ -223,6 +223,27 @@ struct StateTests {
         #expect(schema == ["type": "object", "properties": ["plan": [:], "balance": ["type": "integer"]]])
     }
 
+    @Test("a state's schema has the fields in dictionaries and sets, and ignores the initial elements of an array")
+    func collections() throws {
+        struct Game: Sample {
+            enum Kind: String, Codable { case human }
+            struct Player: Codable {
+                var kind = Kind.human
+                var score = 0
+            }
+
+            var players = [Player()]
+            var byName: [String: Basket.Line] = [:]
+            var saved: Set<Basket.Line> = []
+        }
+        let schema = JSONValue(.object(try ServedActor(typed: Holder<Game> { _ in }).contract))["state_schema"]
+        let fields = try #require(schema?["properties"])
+        let names: JSONValue = ["sku", "count"]
+        #expect(fields["byName"]?["additionalProperties"]?["required"] == names)
+        #expect(fields["saved"]?["items"]?["required"] == names)
+        #expect(fields["players"]?["items"]?["required"] == ["kind"])
+    }
+
     @Test("a generated default is stored once it has been shown", arguments: ["change", "read"])
     func generatedDefaults(method: String) async throws {
         struct EachTime: Sample {

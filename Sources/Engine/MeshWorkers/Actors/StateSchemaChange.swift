@@ -47,7 +47,8 @@ struct StateSchemaChange {
         if self.added == nil, let name = after.fields.first(where: { !fields.contains($0) }) {
             self.added = prefix + name
         }
-        if self.required == nil, isInList, let name = after.requirement(beyond: fields) {
+        // The schema of code that sees the raw value may not list all that it has stored.
+        if self.required == nil, isInList, !before.readsAll, let name = after.requirement(beyond: fields) {
             self.required = prefix + name
         }
     }

@@ -81,12 +81,12 @@ private final class Probe: Decoder {
         }.first
         guard outer.count < self.depthMax, !outer.contains(where: { $0 == type }) else { return ([:], sample) }
         if let list = type as? any DecodableList.Type {
-            return (
-                [
-                    "type": "array",
-                    "items": list.items(inside: outer, initial: initial.map { $0.array?.first ?? .null }),
-                ], sample
-            )
+            // The initial elements are no samples. The node would take the fields that they reveal for new ones.
+            let items = list.items(inside: outer, initial: initial.map { _ in ExactJSON.null })
+            return (["type": "array", "items": items], sample)
+        }
+        if initial != nil, let collection = type as? any StateCollection.Type {
+            return (collection.stateSchema(inside: outer), sample)
         }
         if let cases = (type as? any (CaseIterable & RawRepresentable & Encodable).Type)?.encodedCases,
             let first = cases.first
@@ -156,6 +156,23 @@ private protocol DecodableList { static func items(inside outer: [Any.Type], ini
 extension Array: DecodableList where Element: Decodable {
     fileprivate static func items(inside outer: [Any.Type], initial: ExactJSON?) -> ExactJSON {
         Probe.describe(Element.self, inside: outer, initial: initial).schema
+    }
+}
+
+/// A collection whose elements only a state's schema describes, so that the node sees a field that they lose.
+private protocol StateCollection { static func stateSchema(inside outer: [Any.Type]) -> ExactJSON }
+
+extension Set: StateCollection where Element: Decodable {
+    fileprivate static func stateSchema(inside outer: [Any.Type]) -> ExactJSON {
+        let items = Probe.describe(Element.self, inside: outer, initial: ExactJSON.null).schema
+        return ["type": "array", "items": items]
+    }
+}
+
+extension Dictionary: StateCollection where Key == String, Value: Decodable {
+    fileprivate static func stateSchema(inside outer: [Any.Type]) -> ExactJSON {
+        let values = Probe.describe(Value.self, inside: outer, initial: ExactJSON.null).schema
+        return ["type": "object", "additionalProperties": values]
     }
 }
 
