@@ -26,6 +26,25 @@ private struct Stamp: Codable {
     func encode(to encoder: any Encoder) throws { try self.date.timeIntervalSince1970.rounded().encode(to: encoder) }
 }
 
+/// Its decoder tidies texts, and also cuts a long name.
+private struct Contact: Codable {
+    private enum CodingKeys: CodingKey { case name, mail, tags }
+
+    var name = ""
+    var mail: String?
+    var tags: [String] = []
+}
+
+extension Contact {
+    init(from decoder: any Decoder) throws {
+        let fields = try decoder.container(keyedBy: CodingKeys.self)
+        let name = try fields.decode(String.self, forKey: .name)
+        self.name = String(name.trimmingCharacters(in: .whitespaces).prefix(5))
+        self.mail = try fields.decodeIfPresent(String.self, forKey: .mail)?.lowercased()
+        self.tags = try fields.decode([String].self, forKey: .tags).map { $0.uppercased() }
+    }
+}
+
 private class Payment: Codable, @unchecked Sendable { var amount = 1 }
 private final class Withdrawal: Payment, @unchecked Sendable {}
 
@@ -188,6 +207,12 @@ struct ValueTests {
         #expect(loss(Stamp(5)) == nil && loss(Forgetful()) == nil && loss(Movement.deposit) == nil)
         #expect(loss(Box<String??>(content: "a")) == nil && loss(Box<String??>(content: nil)) == nil)
         #expect(loss([Payment()]) == nil && loss(Ring()) == nil)
+    }
+
+    @Test("a decoder may trim a text or change its case, and nothing else")
+    func tidying() {
+        #expect(loss(Contact(name: " Ann ", mail: "Ann@Example.com", tags: ["new"])) == nil)
+        #expect(loss(Contact(name: "Annabel", mail: nil, tags: []))?.contains("'name' comes back changed") == true)
     }
 
     @Test("a run's input, steps, children and output follow the rule")

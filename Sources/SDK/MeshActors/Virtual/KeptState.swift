@@ -3,7 +3,8 @@ internal import FoundationEssentials
 /// The state of a virtual actor between its turns.
 struct KeptState<Actor: VirtualActor>: Sendable {
     private let value: Actor.State
-    /// Set if the state contains instances of classes. Each turn then decodes its own, which no other turn can reach.
+    /// Set if the state contains instances of classes, or a text that its decoder tidies. Each turn then decodes its
+    /// own, which no other turn can reach.
     private let json: Data?
 
     /// Keeps a state that was loaded, or the initial one.

@@ -37,10 +37,13 @@ package struct ReadBack {
 
     /// The pairs of objects that have been compared, since objects may form cycles.
     private var visited: Set<[ObjectIdentifier]> = []
+    /// Whether a text has come back trimmed, or in one case.
+    private var hasTidiedText = false
 
     /// Compares a value with what `decode` makes of its JSON. A type that is not `Decodable` promises only its JSON.
     ///
-    /// - Returns: whether the value refers to an instance of a class.
+    /// - Returns: whether the value cannot stand in for the decoded one: it refers to an instance of a class, or the
+    ///   decoder has tidied a text.
     @discardableResult
     package static func check<Value>(_ value: Value, decode: (any Decodable.Type) throws -> Any) throws(Loss) -> Bool {
         guard Value.self != NoReply.self, self.rule(for: Value.self) != .plain,
@@ -52,7 +55,7 @@ package struct ReadBack {
         }
         var comparison = ReadBack()
         try comparison.compare(value, read)
-        return !comparison.visited.isEmpty
+        return !comparison.visited.isEmpty || comparison.hasTidiedText
     }
 
     /// Whether the value refers to an instance of a class, which its copies share.
@@ -74,7 +77,10 @@ package struct ReadBack {
         if kind == Bool.self, given as? Bool == read as? Bool { return }
         switch Self.rule(for: kind) {
         case .ignored: break
-        case .plain, .equality: if (given as? any Equatable)?.equals(read) != true { throw Self.change(of: kind) }
+        case .plain, .equality:
+            if (given as? any Equatable)?.equals(read) == true { return }
+            guard Self.isTidied(given, as: read) else { throw Self.change(of: kind) }
+            self.hasTidiedText = true
         case .form: if Self.form(of: given) != Self.form(of: read) { throw Self.change(of: kind) }
         case .properties:
             if kind is AnyClass {
@@ -121,6 +127,18 @@ package struct ReadBack {
             let parts = mirror.displayStyle == .set ? [child] : Array(Mirror(reflecting: child.value).children)
             return (parts.first?.value as? AnyHashable).map { ($0, parts[parts.count - 1].value) }
         }
+    }
+
+    /// Whether a text, or each text of an array, has only been trimmed or put into one case.
+    private static func isTidied(_ given: Any, as read: Any) -> Bool {
+        if let texts = given as? [String], let others = read as? [String] {
+            return texts.elementsEqual(others) { Self.isTidied($0, as: $1) }
+        }
+        guard let text = given as? String, let other = read as? String else { return false }
+        var trimmed: Substring = text.drop(while: { $0.isWhitespace })
+        while trimmed.last?.isWhitespace == true { trimmed.removeLast() }
+        let forms: [String] = [text, String(trimmed)]
+        return forms.contains { other == $0 || other == $0.lowercased() || other == $0.uppercased() }
     }
 
     private static func change(of type: Any.Type) -> Loss {
