@@ -297,7 +297,11 @@ public struct WorkerRegistry: Sendable {
     private func store(_ changed: [ActorDefinition], ofWorkerWith actors: [ActorDefinition]) async throws {
         guard !changed.isEmpty else { return }
         for actor in actors where changed.contains(where: { $0.name == actor.name }) {
-            if self.storedActor(atPathOf: actor)?.name == actor.name { try self.checkTakeover(by: actor, .worker) }
+            guard self.storedActor(atPathOf: actor)?.name == actor.name else { continue }
+            do { try self.checkTakeover(by: actor, .worker) } catch let error as MeshError {
+                let other = "if its stored values do not matter, run 'meshnode delete \(actor.name)' first"
+                throw MeshError(error.code, error.message, hint: "\(error.hint); \(other)")
+            }
         }
         do { try await self.apply(changed) } catch let error as MeshError where error.code == .conflict {
             throw self.offeringOldName(in: error, for: actors)
