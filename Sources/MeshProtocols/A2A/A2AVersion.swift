@@ -152,7 +152,7 @@ enum A2AVersion: String, Sendable {
     private func message(_ question: Question, in task: A2ATask) -> JSONValue {
         self.message(
             [.value(.string(question.prompt))], id: question.id, from: "agent", in: task,
-            metadata: ["question": .string(question.id), "schema": question.schema])
+            metadata: ["question": .string(question.id), "schema": question.shown.schema])
     }
 
     private func message(

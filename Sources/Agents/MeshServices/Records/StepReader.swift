@@ -219,7 +219,7 @@ package struct StepReader: Sendable {
             guard isWhole || self.isThorough else { throw IsIncomplete() }
         }
         if let question = detail.step.question {
-            input = ["prompt": .string(question.prompt), "schema": question.schema]
+            input = ["prompt": .string(question.prompt), "schema": question.shown.schema]
         } else if let id = step.start.child {
             let child = try await self.service.actors.start(ofRun: id)
             // The guardrails of this run apply to the input, and no run above it conceals it.
