@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { Activation } from "../src/actors/activation.ts";
+import { observe } from "../src/actors/clock.ts";
+import { remoteActor } from "../src/index.ts";
 import { type ActorOptions, actor, agent, method } from "../src/worker/index.ts";
 import { serviceOf } from "../src/worker/worker.ts";
 import { isoDate, standardOnly, type Untyped, z } from "./zod.ts";
@@ -25,16 +27,12 @@ function define(state: Untyped, options: ActorOptions = {}, input?: Untyped): Un
 function open(state: Untyped, stored: Untyped = {}, { isWarm = false, input = undefined as Untyped } = {}) {
   let answered = (_: Untyped) => {};
   const send = (frame: object) => answered(JSON.parse(JSON.stringify(frame)));
+  const type = define(state, {}, input);
   const link = { isDraining: false, send, log() {}, flush() {}, backlog: () => undefined };
-  const activation = new Activation(
-    link,
-    { id: 1, actor: "things", path: "/things/1" },
-    define(state, {}, input),
-    () => {},
-  );
+  const activation = new Activation(link, { id: 1, actor: "things", path: "/things/1" }, type, () => {});
   let isLoaded = false;
-  const call = async ($method: string, args = {}) => {
-    const message = { id: "m", kind: "ask", body: { $method, args } };
+  const call = async ($method: string, args = {}, kind = "ask") => {
+    const message = { id: "m", kind, body: { $method, args } };
     const frame = await new Promise<Untyped>((resolve) => {
       answered = resolve;
       activation.receive({ type: "turn", message, state: isLoaded ? undefined : structuredClone(stored) } as Untyped);
@@ -58,7 +56,7 @@ function open(state: Untyped, stored: Untyped = {}, { isWarm = false, input = un
     });
     return seen;
   };
-  return { stored, call, change, look, read };
+  return { type, stored, call, change, look, read };
 }
 
 const cents = z.codec(z.number(), z.int(), {
@@ -165,6 +163,53 @@ test("a JSON Schema's defaults apply at any depth", async () => {
   assert.deepEqual(stored, { ...whole, list: [on, on, { on: false }] });
 });
 
+test("a state loads although an inner default breaks its own schema", async () => {
+  const owner = { type: "object", properties: { mail: { type: "string", default: null } } };
+  assert.deepEqual(await open({ type: "object", properties: { owner } }, { owner: {} }).read(), { owner: {} });
+});
+
+test("a library's fallback is not shared between actors", async () => {
+  const schema = z.object({ tags: z.array(z.string()).catch([]), due: isoDate });
+  const broken = () => open(schema, { tags: 5, due: new Date(0).toISOString() });
+  await broken().change((state) => state.tags.push("ann"));
+  assert.deepEqual((await broken().read()).tags, []);
+});
+
+test("in a union of closed objects, an unknown key hides no field", async () => {
+  const company = z.strictObject({ company: z.string() });
+  const schema = z.object({ grant: z.union([company, company.extend({ project: z.string() })]) });
+  const { look } = open(schema, { grant: { company: "a", project: "b", until: 1 } });
+  assert.deepEqual((await look((state) => state.grant)).answer.reply, { company: "a", project: "b" });
+});
+
+test("a turn cannot lose an unlisted key of a JSON Schema by replacing its object", async () => {
+  const named = { type: "object", properties: { name: {} } };
+  const properties = { owner: named, lines: { items: named }, free: { ...named, additionalProperties: true } };
+  const cart = () => ({
+    owner: { name: "ann", vip: true },
+    lines: [{ name: "tea", paid: true }, { name: "jam" }],
+    free: { name: "a", note: 1 },
+  });
+  const cases: [Script, object | RegExp][] = [
+    [(state) => (state.owner = { name: "bob" }), /unlisted key at \/owner\/vip; change its object in place/],
+    [(state) => (state.lines = state.lines.map(({ name }: Untyped) => ({ name }))), /at \/lines\/0\/paid;/],
+    [(state) => (state.owner = { ...state.owner, name: "bob" }), { owner: { name: "bob", vip: true } }],
+    [(state) => (state.owner = { name: "bob", age: 3 }), { owner: { name: "bob", age: 3 } }],
+    [(state) => delete state.owner.vip, { owner: { name: "ann" } }],
+    [(state) => state.lines.shift() && state.lines.push({}), { lines: [{ name: "jam" }, {}] }],
+    [(state) => state.lines.unshift({}), { lines: [{}, ...cart().lines] }],
+    [(state, ctx) => (ctx.state = structuredClone(state)), {}],
+    [(state) => (state.free = {}), { free: {} }],
+  ];
+  for (const [body, outcome] of cases) {
+    const { change, stored } = open({ type: "object", properties }, cart(), { isWarm: true });
+    await change(() => {});
+    const isRefused = outcome instanceof RegExp;
+    await (isRefused ? assert.rejects(change(body), { code: "invalid_state", message: outcome }) : change(body));
+    assert.deepEqual(stored, { ...cart(), ...(!isRefused && outcome) }, String(body));
+  }
+});
+
 const lineOf = (object: Untyped) => object({ name: z.string(), count: z.int() });
 const cartOf = (object: Untyped) =>
   object({ lines: z.array(lineOf(object)), saved: z.array(lineOf(object)), owner: object({ name: z.string() }) });
@@ -231,6 +276,12 @@ test("a stored time that has passed still loads, and a new one is refused", asyn
     change((state) => state.holds.push(new Date(Date.now() - 1000))),
     { message: /holds\/2: is over/ },
   );
+});
+
+test("a clock that a schema has kept tells the true time afterwards", () => {
+  const [RealDate, before] = [Date, Date.now()];
+  const { now } = observe(() => Date, 3_600_000).result;
+  assert.ok(now() >= before && Date === RealDate);
 });
 
 test("a write after the turn is an error, and reaches no later turn", async () => {
@@ -304,6 +355,37 @@ test("an argument that the schema would drop is refused, unless the schema has r
     message: /\/user\/age/,
   });
   assert.deepEqual((await call("echo", { user: { first_name: "a" } })).answer.reply, { user: { name: "a" } });
+});
+
+test("a turn does not commit a call whose argument would be dropped, and a stored timer still fires", async () => {
+  const input = z.object({ line: z.object({ name: z.string() }) });
+  const { type, change, call, stored } = open(undefined, {}, { input });
+  const args = { line: { name: "tea", price: 1 } };
+  const other = remoteActor({ path: "/others/{id}", methods: { echo: { input } } }) as Untyped;
+  const effects: Script[] = [
+    (_, ctx) => ctx.send(type.at("2").echo(args)),
+    (_, ctx) => ctx.setTimer("t", ctx.me(type).echo(args), { afterMs: 1 }),
+    (_, ctx) => ctx.start("review", null, { onReply: ctx.me(type).echo(args) }),
+  ];
+  for (const effect of effects) {
+    const turn = change((state, ctx) => effect(Object.assign(state, { isSent: true }), ctx));
+    await assert.rejects(turn, { message: /input of echo .*\/line\/price: .*drop/ });
+  }
+  assert.deepEqual(stored, {});
+  // The receiver judges these.
+  for (const sent of [other.at("1").echo(args), type.at("2").echo({ line: 1 })])
+    assert.equal((await change((_, ctx) => ctx.send(sent))).answer.send.length, 1);
+  assert.deepEqual((await call("echo", args, "timer")).answer.reply, { line: { name: "tea" } });
+});
+
+test("a watcher of a stored state gets no default that the actor would draw differently", async () => {
+  for (const draw of [() => crypto.randomUUID(), () => new Date().getFullYear()]) {
+    const task = z.object({ id: z.any().default(draw), isDone: z.boolean().default(false) });
+    const { parseState } = define(z.object({ task: task.prefault({}) })).at("1")["~actor"];
+    await assert.rejects(parseState({ task: {} }), { code: "unmigrated_state", message: /default at \/task\/id/ });
+    assert.deepEqual(await parseState({ task: { id: 1 } }), { task: { id: 1, isDone: false } });
+    assert.equal((await parseState({})).task.isDone, false);
+  }
 });
 
 test("a watcher gets no state that awaits its migration", async () => {

@@ -12,7 +12,7 @@ import { describeError } from "../worker/records.ts";
 import { noteMethod } from "./blocking.ts";
 import type { ActorDefinition } from "./definition.ts";
 import { InvalidPath } from "./paths.ts";
-import { isLateWrite, LATE_WRITE_FIX, seal, sealInstances } from "./seal.ts";
+import { isLateWrite, LATE_WRITE_FIX, LateWrite, seal, sealInstances } from "./seal.ts";
 import { StoredState } from "./state.ts";
 import { ActorContext, type Envelope, type Turn } from "./turn.ts";
 
@@ -47,6 +47,10 @@ currentTurn.find = () => {
   const turn = running.getStore();
   return turn?.hasReturned ? undefined : turn;
 };
+
+/** Whether an uncaught error comes from a write to the state of a turn that has ended. */
+export const isFromEndedTurn = (error: unknown): boolean =>
+  error instanceof LateWrite || (isLateWrite(error) && running.getStore()?.hasReturned === true);
 
 /** The types of actors that have logged that a state is too new for them. */
 const outdated = new WeakSet<ActorDefinition>();
@@ -130,6 +134,7 @@ export class Activation {
       start: [],
       timers: new Map(),
       unsent: new Set(),
+      calls: [],
       hasReturned: false,
     };
     let fields: Fields;
@@ -193,6 +198,10 @@ export class Activation {
     if (handler.options.readonly) checkUnchanged(turn, await draft.differsFrom(state), what);
     const [unsent] = turn.unsent;
     if (unsent) throw new TypeError(`${what} has made the call ${unsent}, but never sent it; pass it to ctx.send`);
+    for (const call of turn.calls) {
+      const { method, json } = call;
+      if (method?.input.converts && !method.isRemote) await method.input.checkKept(json, `the input of ${call}`);
+    }
     const schema = this.#definition.outputs.get(name);
     const output = schema ? await schema.write(result, `the reply of ${what}`) : result;
     const reply = JSON.parse(encode(output, `the reply of ${what}`, "invalid_output"));
@@ -221,7 +230,8 @@ export class Activation {
     const what = `the input of ${name} of ${path}`;
     try {
       if (!isPlainObject(args)) throw new MeshError("invalid_input", `${what} must be an object`);
-      return { name, handler, args: await method.input.parse(args, what, "invalid_input") };
+      // Other code may have stored a timer or a callback, and nobody could send it again.
+      return { name, handler, args: await method.input.parse(args, what, isOwn ? "unlisted" : "none") };
     } catch (cause) {
       throw cause instanceof MeshError ? new Refusal("", { cause }) : cause;
     }

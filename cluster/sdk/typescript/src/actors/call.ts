@@ -4,13 +4,16 @@ import { currentRun, currentTurn } from "../client/keys.ts";
 import { writeInput } from "../round-trip/write.ts";
 import { isPlainObject } from "../values.ts";
 import type { Schema } from "../worker/schema.ts";
+import type { FieldSchema } from "./fields.ts";
 import { canonicalPath } from "./paths.ts";
 
 /** What a call needs to know of its method. */
 export interface Callee {
   readonly name: string;
   readonly isPrivate: boolean;
-  readonly input: { readonly schema: Schema };
+  /** Whether its code is elsewhere, so that its schemas may describe only a part. */
+  readonly isRemote?: boolean;
+  readonly input: FieldSchema;
   /** The caller parses the reply with it, if the actor's code is elsewhere or the reply is no JSON. */
   readonly reply?: Schema | undefined;
 }

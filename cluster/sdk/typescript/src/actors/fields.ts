@@ -2,7 +2,16 @@
 
 import { type ErrorCode, sdkError } from "../errors.ts";
 import { exact, type Values } from "../values.ts";
-import { isStandard, type JsonSchema, jsonSchemaOf, parse, type Schema, shapeOf } from "../worker/schema.ts";
+import { droppedKey } from "../worker/dropped-keys.ts";
+import {
+  isStandard,
+  type JsonSchema,
+  jsonSchemaOf,
+  parse,
+  type Schema,
+  type StandardSchema,
+  shapeOf,
+} from "../worker/schema.ts";
 
 export class FieldSchema {
   readonly schema: Schema;
@@ -39,8 +48,18 @@ export class FieldSchema {
   }
 
   /** Parses the arguments of a method. A field that the schema would drop is refused, at any depth. */
-  parse(values: Values, what: string, code: ErrorCode): Promise<unknown> {
+  parse(values: Values, what: string, mayDrop: "none" | "unlisted" = "none"): Promise<unknown> {
+    const code = "invalid_input";
     if (!this.shape["x-reads"]) this.checkNames(Object.keys(values), what, code);
-    return parse(this.schema, exact(values, what, code), what, code, { mayDrop: "none" });
+    return parse(this.schema, exact(values, what, code), what, code, { mayDrop });
+  }
+
+  /** Throws if the method would refuse these arguments only because its schema drops a field. */
+  async checkKept(json: string, what: string): Promise<void> {
+    const [standard, values] = [(this.schema as StandardSchema)["~standard"], JSON.parse(json)];
+    // A schema that throws fails the method's own turn.
+    const verdict = await (async () => standard.validate(values))().catch(() => undefined);
+    if (!verdict || verdict.issues) return;
+    if (droppedKey(values, verdict.value, (copy) => standard.validate(copy))) await this.parse(values, what);
   }
 }

@@ -20,7 +20,6 @@ export interface Signature {
 
 interface Declared extends Callee {
   readonly description: string | undefined;
-  readonly input: FieldSchema;
   readonly parameters: JsonSchema;
 }
 
@@ -74,22 +73,27 @@ export class ActorInterface {
    * The state for a watcher. Only a turn migrates it, and until then its fields would show their defaults. `storedBy` is
    * the version that has stored it, which is null for code without one, and undefined if the node does not say.
    */
-  #watched(path: string, stored: Values, storedBy?: string | null): Promise<Values> {
+  async #watched(path: string, stored: Values, storedBy?: string | null): Promise<Values> {
     const { state, version } = this;
     const names = Object.keys(stored).filter((name) => !RESERVED.includes(name));
     const lacksField = Object.keys(state.json.properties ?? {}).some((name) => !names.includes(name));
     const hasOtherFields = lacksField && names.some((name) => !state.has(name));
     const mayBeOther = version !== undefined && storedBy !== version && names.length > 0;
+    const hint = "call any of its methods, which migrates it, or watch its path for the stored keys";
     if (mayBeOther && (hasOtherFields || (this.migrate && storedBy !== undefined))) {
       const origin = storedBy ? `another version (${storedBy})` : "another version";
-      const hint = "call any of its methods, which migrates it, or watch its path for the stored keys";
       throw sdkError("unmigrated_state", `${path} has the state of ${origin}, and this code has version ${version}`, {
         hint,
       });
     }
     const what = `the state of ${path}`;
     for (const name of names) if (state.has(name)) exact(stored[name], what, "invalid_state");
-    return state.read(() => structuredClone(Object.fromEntries(names.map((name) => [name, stored[name]]))), what);
+    const keys = () => structuredClone(Object.fromEntries(names.map((name) => [name, stored[name]])));
+    const values = await state.read(keys, what);
+    // A new actor is shown with its defaults, since watching often begins before its first message.
+    const drawn = names.length > 0 && (await state.drawnIn(values, keys));
+    if (drawn) throw sdkError("unmigrated_state", `${what} has yet to store its default at ${drawn}`, { hint });
+    return values;
   }
 }
 
@@ -136,7 +140,7 @@ export function remoteActor<
   for (const [name, signature] of Object.entries(methods)) {
     checkOptions(signature, "description input output", `the method ${name} of ${path}`);
     if (signature.output) jsonSchemaOf(signature.output, "input", `the output of ${name} of ${path}`);
-    remote.declare(name, signature, { isPrivate: false, reply: signature.output });
+    remote.declare(name, signature, { isPrivate: false, isRemote: true, reply: signature.output });
   }
   return remote as never;
 }

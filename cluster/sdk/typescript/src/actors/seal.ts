@@ -5,8 +5,10 @@ import { isPlainObject } from "../values.ts";
 export const LATE_WRITE_FIX =
   "a turn's state is read-only once its method has returned, so await the code that changes it, and take each part from ctx.state in every turn";
 
+export class LateWrite extends TypeError {}
+
 export function refuseLateWrite(): never {
-  throw new TypeError(`the state cannot be changed: ${LATE_WRITE_FIX}`);
+  throw new LateWrite(`the state cannot be changed: ${LATE_WRITE_FIX}`);
 }
 
 /** Whether this may be the engine's error for a write to a sealed state. */

@@ -11,6 +11,7 @@ import { FieldSchema } from "./fields.ts";
 /** The keys of a state that belong to the SDKs. */
 export const RESERVED = ["$version", "$exact"];
 const AGE_MS_MAX = 2 ** 41;
+const OVER_A_YEAR_MS = 2 ** 35;
 
 /** Makes a new copy of stored keys each time, since a library may change what it is given. */
 export type Stored = () => Values;
@@ -48,6 +49,14 @@ export class StateSchema extends FieldSchema {
       this.#defaults = result.then((defaults) => (usesClock || usesChance ? null : defaults)).catch(() => null);
     }
     return !difference(await this.#defaults, state);
+  }
+
+  /** The path of a default that these keys lack, and that the next reader would draw differently. */
+  async drawnIn(state: Values, stored: Stored): Promise<string | undefined> {
+    if (!this.converts) return undefined;
+    const { result } = observe(() => this.read(stored, ""), OVER_A_YEAR_MS);
+    const path = difference(state, await result.catch(() => state))?.path.map(String);
+    return path && path.reduce(partAt, stored()) === undefined ? `/${path.join("/")}` : undefined;
   }
 
   /** Whether a write may be checked without reading it, since reading would add and hide nothing. */

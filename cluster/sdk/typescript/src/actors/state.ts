@@ -4,13 +4,14 @@ import { MeshError, sdkError } from "../errors.ts";
 import { difference } from "../round-trip/difference.ts";
 import { completed, type Form, mapValues } from "../round-trip/forms.ts";
 import { type Written, write } from "../round-trip/write.ts";
-import { checkJson, encode, exact, isJson, isPlainObject, type Values } from "../values.ts";
+import { checkJson, encode, exact, isJson, isPlainList, isPlainObject, type Values } from "../values.ts";
 import { Encoded } from "../worker/frames.ts";
 import { violations } from "../worker/json-schema.ts";
 import type { ActorDefinition } from "./definition.ts";
 import { checkSize } from "./limits.ts";
 import { RESERVED, type StateSchema } from "./state-schema.ts";
 import { mark, type Origin, originOf, restore } from "./unknown-keys.ts";
+import { guardUnlisted } from "./unlisted-keys.ts";
 
 /** The JSON of each field. Texts are small, quick to compare, and safe from a method that fails halfway. */
 type Texts = ReadonlyMap<string, string>;
@@ -61,6 +62,8 @@ export class StoredState {
   #version: unknown;
   /** That of the stored keys, if it is known. */
   #view: View | undefined;
+  /** Whether the state may still show keys that it was loaded with, and that its JSON Schema does not list. */
+  #hasUnlisted = false;
 
   constructor(definition: ActorDefinition, path: string, newerVersions: readonly string[]) {
     [this.#definition, this.#schema, this.#newerVersions] = [definition, definition.state, newerVersions];
@@ -76,6 +79,7 @@ export class StoredState {
     const fields = Object.entries(stored).filter(([key]) => !RESERVED.includes(key));
     this.#stored = new Map(fields.map(([key, value]) => [key, entryOf(value)]));
     [this.#version, this.#view] = [stored[VERSION], undefined];
+    this.#hasUnlisted = !this.#schema.converts;
   }
 
   async open(): Promise<Draft> {
@@ -87,9 +91,11 @@ export class StoredState {
     const isMigrated = base !== this.#stored;
     const view = this.#view ?? (await this.#viewOfStored(base, isMigrated));
     if (!isEmpty && !isMigrated) this.#view = view;
-    const copy = () => (view.isPlain ? valuesOf(view.shown) : this.#read(view.entries));
+    const copy = () => (view.isPlain ? valuesOf(view.shown) : this.#read(view.entries).then(unshared));
     const state = view.isPlain ? valuesOf(view.shown) : await copy();
     if (view.origin) mark(state, view.origin);
+    const checkUnlisted = this.#hasUnlisted ? guardUnlisted(this.#schema.json, state, this.#what) : undefined;
+    this.#hasUnlisted = checkUnlisted !== undefined;
     const differsFrom = async (left: unknown) => {
       if (view.isPlain && isSame(this.#textsOf(left), view.shown)) return false;
       return difference(await copy(), left) !== undefined;
@@ -97,7 +103,9 @@ export class StoredState {
     const isUnborn = async () => isEmpty && (await this.#schema.isConstant(await copy(), this.#what));
     const commit = async (left: unknown) => {
       if (isEmpty && !(await differsFrom(left)) && (await isUnborn())) return {};
-      return this.#store(await this.#write(left, view), version);
+      const next = await this.#write(left, view);
+      checkUnlisted?.(left);
+      return this.#store(next, version);
     };
     const commitRead = async () => {
       const hasDrawn = this.#schema.converts && view.entries !== base && !(await isUnborn());
@@ -255,6 +263,12 @@ function entryOf(value: unknown): Entry {
 
 const copyOf = (entry: Entry): unknown =>
   typeof entry === "string" ? JSON.parse(entry) : structuredClone(entry.foreign);
+
+/** A library may give every actor the same object, as with a fallback. */
+function unshared<T>(value: T): T {
+  if (isPlainList(value)) return value.map(unshared) as T;
+  return isPlainObject(value) ? (mapValues(value, unshared) as T) : value;
+}
 
 function valuesOf(entries: Entries): Values {
   // An assignment is quicker, but would take this key for the prototype.

@@ -35,6 +35,8 @@ export interface Turn {
   readonly timers: Map<string, { name: string; cancel?: true }>;
   readonly keys: DerivedKeys | undefined;
   readonly unsent: Set<object>;
+  /** Those of its messages, timers and callbacks. */
+  readonly calls: Call[];
   hasReturned: boolean;
 }
 
@@ -188,6 +190,7 @@ export class ActorContext<State = Record<string, unknown>, Path extends string =
   /** The turn, which has now got these calls. */
   #open(what: string, ...calls: (Call | undefined)[]): Turn {
     for (const call of calls) if (call) this.#turn.unsent.delete(call);
+    this.#turn.calls.push(...calls.filter((call) => call instanceof Call));
     if (!this.#turn.hasReturned) return this.#turn;
     throw new TypeError(`${what} comes after the method of ${this.path} has returned; await the code that calls it`);
   }

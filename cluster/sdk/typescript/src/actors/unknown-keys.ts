@@ -18,8 +18,8 @@ export interface Origin {
 
 /** It leads from an object of a turn to its origin. Unlike the object's identity, it survives `{ ...item }`. */
 const ORIGIN = Symbol("origin");
-/** For objects that cannot take the symbol. */
-const frozenOrigins = new WeakMap<object, Origin>();
+/** For instances, which are not spread. */
+const instanceOrigins = new WeakMap<object, Origin>();
 
 const isObject = (value: unknown): value is Values => typeof value === "object" && value !== null;
 const hasUnknown = ({ unknown, parts }: Origin) => parts.size > 0 || Object.keys(unknown).length > 0;
@@ -49,14 +49,15 @@ export function originOf(stored: unknown, known: unknown): Origin | undefined {
 export function mark(value: unknown, origin: Origin, isItem = false): void {
   if (!isObject(value)) return;
   if (isItem || Object.keys(origin.unknown).length > 0) {
-    if (!isPlainObject(value) || !Reflect.set(value, ORIGIN, origin)) frozenOrigins.set(value, origin);
+    if (isPlainObject(value)) Reflect.set(value, ORIGIN, origin);
+    else instanceOrigins.set(value, origin);
   }
   const parts = partsOf(value, origin.known);
   for (const [key, part] of origin.parts) mark(own(parts, key), part, typeof key === "number");
 }
 
 const markOf = (value: unknown): Origin | undefined =>
-  isObject(value) ? (Reflect.get(value, ORIGIN) ?? frozenOrigins.get(value)) : undefined;
+  isObject(value) ? (Reflect.get(value, ORIGIN) ?? instanceOrigins.get(value)) : undefined;
 
 /** The parts of a value, by the keys that they have in its JSON. */
 function partsOf(value: unknown, json: unknown): object {

@@ -1,7 +1,7 @@
 // The rule for every typed value: it is written as JSON from which its schema reads an equal value, or it is refused.
 
 import { type ErrorCode, MeshError, sdkError } from "../errors.ts";
-import { attempt, checkJson, encode, isJson, isPlainObject } from "../values.ts";
+import { attempt, checkJson, encode, isJson, isPlainList, isPlainObject } from "../values.ts";
 import { isStandard, jsonSchemaOf, parse, type Schema, type StandardSchema } from "../worker/schema.ts";
 import { type Difference, difference, isCompletion } from "./difference.ts";
 import { completed, type Form, formsOf } from "./forms.ts";
@@ -49,7 +49,7 @@ export function checkSame(found: Difference | undefined, what: string, code: Err
   if (!found) return;
   const [given, back] = [kindOf(found.given), kindOf(found.back)];
   let problem = `has ${given} that would come back as ${back === given ? "another one" : back}`;
-  let fix = "use plain data, or a schema that reads back what it has produced, such as a codec";
+  let fix = "give plain data that its schema leaves as it is, or use a codec";
   if (found.back === undefined) {
     [problem, fix] = ["would lose the field", "list it in the schema, and in a union put the larger object first"];
   }
@@ -59,6 +59,7 @@ export function checkSame(found: Difference | undefined, what: string, code: Err
 function kindOf(value: unknown): string {
   if (value === null || value === undefined) return String(value);
   if (typeof value !== "object") return `a ${typeof value}`;
+  if (isPlainList(value)) return "a list";
   return isPlainObject(value) ? "an object" : `an instance of ${value.constructor?.name}`;
 }
 

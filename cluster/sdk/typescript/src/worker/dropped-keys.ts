@@ -1,7 +1,7 @@
 // Finds a field that a library's schema drops without having looked at it.
 
 import { isPlainObject, type Path } from "../values.ts";
-import { applicable, type Keywords } from "./json-schema.ts";
+import { applicable, below, type Keywords, lists } from "./json-schema.ts";
 
 /**
  * The first field of `given` that `parsed` lacks, and that `validate` does not read: a transform may rename or drop
@@ -20,19 +20,16 @@ export function droppedKey(
     if (part === result || typeof part !== "object") return part;
     const schemas = listedIn ? outer.flatMap((each) => applicable(each, part, listedIn)) : [];
     if (Array.isArray(part) && Array.isArray(result) && part.length === result.length) {
-      const inner = (index: number) => schemas.map((each) => each.prefixItems?.[index] ?? each.items);
-      return part.map((item, index) => watched(item, result[index], inner(index), [...path, index]));
+      return part.map((item, index) => watched(item, result[index], below(schemas, index), [...path, index]));
     }
     if (!isPlainObject(part) || !isPlainObject(result)) return part;
     const copy = {};
     for (const [key, field] of Object.entries(part)) {
-      const listing = schemas.filter(({ properties }) => properties && Object.hasOwn(properties, key));
-      const inner = schemas.map((each) => (listing.includes(each) ? each.properties[key] : each.additionalProperties));
-      const [below, isKept] = [[...path, key], Object.hasOwn(result, key)];
-      const value = isKept ? watched(field, result[key], inner, below) : field;
-      if (!isKept && field !== undefined && (!listedIn || listing.length > 0)) unread.add(below);
+      const [place, isKept] = [[...path, key], Object.hasOwn(result, key)];
+      const value = isKept ? watched(field, result[key], below(schemas, key), place) : field;
+      if (!isKept && field !== undefined && (!listedIn || schemas.some((each) => lists(each, key)))) unread.add(place);
       const get = () => {
-        unread.delete(below);
+        unread.delete(place);
         return value;
       };
       Object.defineProperty(copy, key, { get, set() {}, enumerable: true, configurable: true });

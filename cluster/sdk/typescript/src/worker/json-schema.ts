@@ -56,6 +56,15 @@ export function applicable(schema: Keywords | boolean | undefined, value: unknow
   return [schema, ...inner.flatMap((each) => applicable(each, value, root))];
 }
 
+export const lists = ({ properties = {} }: Keywords, name: string): boolean => Object.hasOwn(properties, name);
+
+/** What these schemas say of one item or field. */
+export const below = (schemas: Keywords[], key: string | number): Keywords[] =>
+  schemas.map((each) => {
+    if (typeof key === "number") return each.prefixItems?.[key] ?? each.items;
+    return lists(each, key) ? each.properties[key] : each.additionalProperties;
+  });
+
 /** A copy of stored JSON without the keys that a closed object forbids. With `fills`, it gains the missing defaults. */
 export function conformed(
   schema: Keywords | boolean | undefined,
@@ -65,14 +74,18 @@ export function conformed(
 ): unknown {
   if (typeof schema !== "object" || typeof root !== "object" || typeof value !== "object" || !value) return value;
   const inner = (each: Keywords | undefined, part: unknown) => conformed(each, part, fills, root);
-  const orDefault = (each: Keywords | undefined, part: unknown) =>
-    inner(each, part === undefined && fills ? structuredClone(defaultOf(each, root)) : part);
+  const fits = (each: Keywords, part: unknown) => violations(each, part, root).length === 0;
+  // An inner default that breaks its own schema, such as null for a string, would keep stored states from loading.
+  const filled = (each: Keywords) => {
+    const part = fills ? inner(each, structuredClone(defaultOf(each, root))) : undefined;
+    return part !== undefined && (schema === root || fits(each, part)) ? part : undefined;
+  };
   const { properties = {}, additionalProperties: others, prefixItems = [] } = schema;
   let result: unknown;
   if (Array.isArray(value)) {
     const items = value.map((item, index) => inner(prefixItems[index] ?? schema.items, item));
     for (const each of prefixItems.slice(items.length)) {
-      const item = orDefault(each, undefined);
+      const item = filled(each);
       if (item === undefined) break;
       items.push(item);
     }
@@ -83,14 +96,16 @@ export function conformed(
       return [name, others === false ? undefined : inner(others, part)];
     });
     const missing = Object.keys(properties).filter((name) => !Object.hasOwn(value, name));
-    fields.push(...missing.map((name) => [name, orDefault(properties[name], undefined)]));
+    fields.push(...missing.map((name) => [name, filled(properties[name])]));
     result = Object.fromEntries(fields.filter(([, part]) => part !== undefined));
   }
   for (const each of [schema.$ref && target(schema.$ref, root), ...(schema.allOf ?? [])]) result = inner(each, result);
   for (const members of [schema.anyOf, schema.oneOf] as (Keywords[] | undefined)[]) {
-    const fits = (member: Keywords, part: unknown) => violations(member, part, root).length === 0;
+    // If each member forbids some key, the one that hides the least is taken.
+    const size = (each: Keywords) => JSON.stringify(conformed(each, result, false, root)).length;
     const member =
-      members?.find((each) => fits(each, result)) ?? members?.find((each) => fits(each, inner(each, result)));
+      members?.find((each) => fits(each, result)) ??
+      members?.filter((each) => fits(each, inner(each, result))).sort((one, other) => size(other) - size(one))[0];
     result = inner(member, result);
   }
   return result;

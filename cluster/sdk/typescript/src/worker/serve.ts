@@ -1,5 +1,7 @@
 // A process that is a worker, or that checks its code against the open runs.
 
+import { isFromEndedTurn } from "../actors/activation.ts";
+import { LATE_WRITE_FIX } from "../actors/seal.ts";
 import { MeshError } from "../errors.ts";
 import { NO_NODE_HINT } from "../nodes.ts";
 import { Connection } from "./connection.ts";
@@ -59,9 +61,15 @@ export async function serve(agents: Iterable<Served>, options: WorkerOptions = {
     log("draining; signal again to exit at once");
     void worker.close();
   };
+  const logLateWrite = (error: unknown) => log(`a late write is lost: ${(error as Error).stack}\n${LATE_WRITE_FIX}`);
+  // A late write has changed nothing, so the process may go on. Any other uncaught error still ends it.
+  const uncaughtExceptionMonitor = (error: unknown) => {
+    if (isFromEndedTurn(error)) process.once("uncaughtException", logLateWrite);
+  };
   // Node would end the process, and so interrupt every other run, for a promise that one run awaits too late.
   const tolerate = (error: unknown, promise: Promise<unknown>) => {
     if (isUnwound(error)) return;
+    if (isFromEndedTurn(error)) return logLateWrite(error);
     const from = place.getStore();
     const run = from?.scope.execution.frame.run;
     // In a step that takes no steps, it is a matter of the step's own I/O.
@@ -71,7 +79,13 @@ export async function serve(agents: Iterable<Served>, options: WorkerOptions = {
     );
   };
   const rejectionHandled = (promise: Promise<unknown>) => handledLate.add(promise);
-  const listeners = Object.entries({ SIGTERM: drain, SIGINT: drain, unhandledRejection: tolerate, rejectionHandled });
+  const listeners = Object.entries({
+    SIGTERM: drain,
+    SIGINT: drain,
+    unhandledRejection: tolerate,
+    rejectionHandled,
+    uncaughtExceptionMonitor,
+  });
   for (const [event, listener] of listeners) process.on(event, listener);
   try {
     await worker.closed;
