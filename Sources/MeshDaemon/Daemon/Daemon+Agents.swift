@@ -106,7 +106,7 @@ extension Daemon {
     func troubles(_ engine: Engine) -> TroubleSurvey {
         TroubleSurvey(
             engine: engine, runtime: self.runtime, room: self.room, tls: self.tls, sandboxes: self.sandboxes,
-            slack: self.slack, tickets: self.tickets, leaks: self.leaks)
+            slack: self.slack, tickets: self.tickets, leaks: self.leaks, definitionFaults: self.definitionFaults)
     }
 
     var sandboxes: SandboxWarnings { SandboxWarnings(runtime: self.runtime, probe: self.sandbox) }

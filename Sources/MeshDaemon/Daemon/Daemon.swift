@@ -46,6 +46,7 @@ package struct Daemon: Sendable {
     let room: RoomGuard
     let fullMembers = FullMembers()
     let leaks = LeakWatch()
+    let definitionFaults = DefinitionFaults()
     let pulse = Pulse()
     let disk: DiskWatch
     let jumps: ClockJumps

@@ -152,7 +152,8 @@ struct NodeService: NodeControl {
             + (self.troubles.ownWarnings + troubles).map(\.description)
             + (self.linkReport(of: members).warnings + self.refusalWarnings(of: members)).map(\.description)
             + Self.nameWarnings(of: members) + self.machineWarnings(of: members).map(\.description)
-        return others + ClockReport.warnings(among: members, local: self.facts.id).map(\.description)
+        let clocks = ClockReport.warnings(among: members, local: self.facts.id).map(\.description)
+        return others + self.definitionWarnings.map(\.description) + clocks
     }
 
     /// A node without partitions also advises `meshnode init`, which would create a second mesh beside a restored one.
@@ -164,6 +165,10 @@ struct NodeService: NodeControl {
                 + "directory, and give it the token that 'meshnode token' prints on the seed"
         }
         return self.state.seedRefusals.map { "\($0); \(fix)" }
+    }
+
+    var definitionWarnings: [Warning] {
+        self.troubles.definitionFaults.warnings(in: self.runtime, isDetailed: self.quotesPrograms)
     }
 
     func warnings(about troubles: [ServingTrouble]) -> [Warning] {

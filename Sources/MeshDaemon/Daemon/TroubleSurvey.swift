@@ -92,6 +92,7 @@ struct TroubleSurvey: MeshService {
     let slack: SlackSockets
     let tickets: TicketPollers
     let leaks: LeakWatch
+    let definitionFaults: DefinitionFaults
 
     var name: String { "troubles" }
 

@@ -127,7 +127,7 @@ package enum Doctor {
             ("ports", links.sharedAddresses), ("members", links.soleRelays),
             ("members", node.refusalWarnings(of: members) + node.machineWarnings(of: members) + troubles.members),
             ("partitions", node.pauseWarnings + node.partitionWarnings(roster, troubles)),
-            ("limits", node.troubles.ownWarnings),
+            ("limits", node.troubles.ownWarnings), ("definitions", node.definitionWarnings),
             ("serving", failing), ("runs", troubles.runs), ("actors", node.warnings(about: troubles.actors)),
         ]
         return checks.flatMap { check, all in

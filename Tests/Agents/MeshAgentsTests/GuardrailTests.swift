@@ -59,6 +59,15 @@ import Testing
         ])
     func held(rule: String) throws { #expect(try Self.guardrails(rule).stream(isStructured: false) == nil) }
 
+    @Test(
+        "a stored rule that would be refused still loads",
+        arguments: ["{type: content_filter}", "{type: max_length}", "{type: cost_limit}"])
+    func faulty(rule: String) throws {
+        let document = try DocumentParser.parse(Array("output: [\(rule)]".utf8))[0].document
+        #expect(try document.decode(Guardrails.self).outputRules.count == 1)
+        #expect(document.faults(decoding: Guardrails.self).count == 1)
+    }
+
     @Test("a pattern that would run for ever ends with an error")
     func endless() throws {
         let text = String(repeating: "a", count: 64) + "!"

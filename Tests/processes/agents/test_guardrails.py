@@ -1,10 +1,11 @@
-"""Input guardrails cover all that a client supplies, and a guard that cannot work says so."""
+"""Input guardrails cover all that a client supplies, and a guard that cannot work is refused."""
 
 import base64
 import json
 import re
 import shutil
 import unittest
+from subprocess import CompletedProcess
 
 from agent_support import AgentCase, agent_tool, webhook_tool
 from document_support import PNG, pdf
@@ -174,10 +175,13 @@ class Supplied(AgentCase):
             self.assertEqual(text in json.dumps(steps), expected == text, steps)
 
 
-class Warnings(AgentCase):
+class Applying(AgentCase):
+    def apply(self, name: str, spec: dict[str, object], kind: str = "Agent", **top: object) -> CompletedProcess[str]:
+        document = {"apiVersion": "meshnode/v1", "kind": kind, "metadata": {"name": name}, "spec": spec, **top}
+        return self.node.command("apply", "-f", "-", input=json.dumps(document))
+
     def warnings(self, name: str, spec: dict[str, object], kind: str = "Agent") -> str:
-        text = json.dumps({"apiVersion": "meshnode/v1", "kind": kind, "metadata": {"name": name}, "spec": spec})
-        return self.succeed(self.node.command("apply", "-f", "-", input=text)).stderr
+        return self.succeed(self.apply(name, spec, kind)).stderr
 
     def candidate(self, name: str, **fields: object) -> dict[str, object]:
         return {"endpoint": "http://127.0.0.1:1", "model": name, **fields}
@@ -213,10 +217,19 @@ class Warnings(AgentCase):
         run = self.ask(self.agent(self.model(echo)), budget={"cost": 1})
         self.assertIn("budget.cost does not count this step", json.dumps(run))
 
-    def test_a_rule_that_checks_nothing_says_so(self) -> None:
-        for rule in {"type": "content_filter"}, {"type": "topic_filter"}, {**PII, "entities": []}:
+    def test_a_rule_that_cannot_take_effect_is_refused(self) -> None:
+        for rule, fault in [
+            ({"type": "content_filter"}, "input[0] checks nothing"),
+            ({"type": "topic_filter"}, "input[0] checks nothing"),
+            ({**PII, "entities": []}, "input[0] checks nothing"),
+            ({**PII, "entities": ["email", "passport"]}, "has the unknown value 'passport'"),
+            ({"type": "max_length"}, "input[0] has no limit"),
+            ({"type": "cost_limit"}, "input[0] has no limit"),
+        ]:
             spec = {"model": {"primary": self.candidate("m")}, "guardrails": {"input": [rule]}}
-            self.assertIn("spec.guardrails.input[0] checks nothing", self.warnings("idle", spec))
+            for version in "meshnode/v1", "astromesh/v1":
+                self.refuse(self.apply("idle", spec, apiVersion=version), 1, fault)
+        self.get("/v1/agents/idle", status=404)
 
 
 if __name__ == "__main__":

@@ -96,7 +96,7 @@ class AstromeshFiles(AgentCase):
             "tools": [{"name": "clock", "type": "internal"}, {"name": "crm", "type": "webhook"}],
             "guardrails": {
                 "input": [{"type": "pii_detection", "entities": ["email", "phone_number", "credit_card"]}],
-                "output": [{"type": "content_filter", "action": "block", "categories": ["harmful"]}],
+                "output": [{"type": "content_filter", "forbidden_keywords": ["poker"], "categories": ["harmful"]}],
             },
         }
 

@@ -81,9 +81,10 @@ struct Guardrail: Sendable, Decodable {
             }
             self.classifier = try fields.newer("classifier") { try classifier() }
         case "max_length":
-            self.length.characters =
+            let characters =
                 try fields.integer("max_chars", in: 1...Int.max) ?? fields.integer("max_characters", in: 1...Int.max)
-                ?? 10_000
+            if characters == nil { decoder.refuse("has no limit, so it cuts at 10,000", hint: "give it max_chars") }
+            self.length.characters = characters ?? 10_000
         default:
             let limit = CostLimit(
                 turn: Budget(cost: try fields.optional("max_cost_per_turn")),
@@ -91,15 +92,21 @@ struct Guardrail: Sendable, Decodable {
                     tokens: try fields.integer("max_tokens_per_session", in: 1...Int.max),
                     cost: try fields.optional("max_cost_per_session")))
             self.cost = limit.turn == Budget() && limit.session == Budget() ? nil : limit
-            let tokens =
-                try fields.integer("max_tokens_per_turn", in: 1...1_000_000_000) ?? (self.cost == nil ? 500 : nil)
+            var tokens = try fields.integer("max_tokens_per_turn", in: 1...1_000_000_000)
+            if tokens == nil, self.cost == nil {
+                decoder.refuse(
+                    "has no limit, so it cuts the text at 500 tokens",
+                    hint: "give it a limit, such as max_cost_per_turn or max_tokens_per_turn")
+                tokens = 500
+            }
             self.length.words = tokens.map { $0 * 10 / 13 }
         }
         self.action = chosen ?? standard
         let hasTopics = !(self.blockedTopics + self.allowedTopics).isEmpty
         if !self.readsText, !hasTopics, self.length.isUnlimited, self.cost == nil {
             let needed = ["pii_detection": "entities or names", "topic_filter": "blocked_topics or allowed_topics"]
-            decoder.warn("checks nothing; give it \(needed[self.type] ?? "blocked_patterns or forbidden_keywords")")
+            let fix = needed[self.type] ?? "blocked_patterns or forbidden_keywords"
+            decoder.refuse("checks nothing", hint: "give it \(fix), or remove it")
         }
     }
 
@@ -110,7 +117,7 @@ struct Guardrail: Sendable, Decodable {
             let problem = "has the unknown value '\(name.prefix(64))'"
             let path = ["entities", "\(index)"]
             guard decoder.isLenient else { throw decoder.error(problem, at: path, hint: known) }
-            decoder.warn("\(problem), so such data is not detected; \(known)", at: path)
+            decoder.refuse("\(problem), so such data is not detected", at: path, hint: known)
         }
         return names.compactMap(Detector.Entity.init(named:))
     }

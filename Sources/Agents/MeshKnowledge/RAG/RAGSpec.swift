@@ -42,6 +42,11 @@ public struct RAGSpec: Sendable {
         Self.document(of: definition)?.warnings(decoding: Fields.self) ?? []
     }
 
+    /// The settings of a pipeline that cannot take effect. Empty for other kinds.
+    package static func faults(of definition: ActorDefinition) -> [DocumentError] {
+        Self.document(of: definition)?.faults(decoding: Fields.self) ?? []
+    }
+
     package static func read(_ definition: ActorDefinition) throws -> RAGSpec? {
         try Self.document(of: definition)?.decode(Fields.self).spec
     }

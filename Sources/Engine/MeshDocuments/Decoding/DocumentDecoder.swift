@@ -23,6 +23,8 @@ final class DocumentDecoder: Decoder {
         /// The paths of the scalars that were read as strings, such as `version: 1.10`.
         var texts: Set<[String]> = []
         var warnings: [String] = []
+        /// See `Decoder.refuse`.
+        var faults: [DocumentError] = []
         /// By the paths of the fields that name them.
         var storedSecrets: [[String]: [SecretReference]] = [:]
         private let document: Document

@@ -159,6 +159,11 @@ public struct FieldReader {
     /// Adds a warning for `meshnode apply`. Its text is the field's path followed by `predicate`.
     public func warn(_ key: String, _ predicate: String) { self.decoder.warn(predicate, at: [key]) }
 
+    /// Notes that the field cannot take effect; see `Decoder.refuse`.
+    package func refuse(_ key: String, _ predicate: String, hint: String) {
+        self.decoder.refuse(predicate, at: [key], hint: hint)
+    }
+
     /// Like `error`, for something that this version lacks. See `Tolerated`.
     public func unsupported(_ key: String, _ predicate: String, hint: String = "") -> DocumentError {
         var error = self.error(key, predicate, hint: hint)

@@ -41,6 +41,13 @@ extension Document {
         return findings.warnings.filter { seen.insert($0).inserted }
     }
 
+    /// The settings that cannot take effect; see `Decoder.refuse`.
+    package func faults<Value: Decodable>(decoding type: Value.Type) -> [DocumentError] {
+        let findings = DocumentDecoder.Findings(of: self)
+        _ = try? DocumentDecoder(self, path: [], findings: findings).decode(type)
+        return findings.faults
+    }
+
     /// The stored secrets that the value uses, by the paths of their fields.
     package func secrets<Value: Decodable>(decoding type: Value.Type) -> [[String]: [SecretReference]] {
         let findings = DocumentDecoder.Findings(of: self)
@@ -69,5 +76,11 @@ extension Decoder {
     /// Adds a warning about this value or one below it. The text is the value's path followed by `predicate`.
     public func warn(_ predicate: String, at path: [String] = []) {
         (self as? DocumentDecoder)?.findings.warnings.append(self.error(predicate, at: path).message)
+    }
+
+    /// Notes a setting that cannot take effect. `meshnode apply` refuses the document, but decoding goes on, so that a
+    /// stored definition still loads. `meshnode status` names such a definition.
+    package func refuse(_ predicate: String, at path: [String] = [], hint: String) {
+        (self as? DocumentDecoder)?.findings.faults.append(self.error(predicate, at: path, hint: hint))
     }
 }

@@ -89,7 +89,7 @@ function guardrail(fields, path, { type }) {
     type === "content_filter" && [
       fields.texts("Forbidden keywords", at("forbidden_keywords"), "Keyword"),
       fields.texts("Blocked patterns", at("blocked_patterns"), "Pattern")],
-    type === "max_length" && fields.number("Characters", at("max_chars"), { placeholder: "10000" }),
+    type === "max_length" && fields.number("Characters", at("max_chars")),
     type === "cost_limit" && [
       fields.number("Tokens per session", at("max_tokens_per_session")), fields.number("Cost per session", at("max_cost_per_session"))],
   ];

@@ -1,0 +1,63 @@
+internal import MeshAPI
+internal import MeshAgents
+internal import MeshCore
+internal import MeshDocuments
+internal import MeshKnowledge
+internal import MeshPlacement
+internal import MeshRuntime
+internal import MeshServing
+internal import Synchronization
+
+/// Finds settings that cannot take effect. A new definition with one is refused, and `status` names a stored one.
+final class DefinitionFaults: Sendable {
+    private struct Fault: Sendable {
+        var key: String
+        var error: DocumentError
+    }
+
+    private struct Known: Sendable {
+        var definitions: [ActorDefinition] = []
+        var faults: [Fault] = []
+    }
+
+    private static let warningsMax = 10
+
+    /// `status` is asked often, and definitions change seldom.
+    private let known = Mutex(Known())
+
+    /// Throws the first fault.
+    static func refuse(_ definitions: [ActorDefinition]) throws(MeshError) {
+        guard let fault = Self.faults(of: definitions).first else { return }
+        throw MeshError(.invalidArgument, "\(fault.key): \(fault.error.message)", hint: fault.error.hint)
+    }
+
+    /// The mesh's definitions of the kinds that can have faults.
+    static func stored(in runtime: Runtime) -> [ActorDefinition] {
+        let kinds = [AgentDefinitions.kind, FlowSpec.kind, FlowSpec.workflowKind, RAGSpec.kind, ScheduleSpec.kind]
+        return (kinds + ServingDefinitions.kinds).flatMap { runtime.definitions(ofKind: $0) }
+    }
+
+    /// About the stored definitions. They quote the definitions only if `isDetailed`.
+    func warnings(in runtime: Runtime, isDetailed: Bool) -> [Warning] {
+        let definitions = Self.stored(in: runtime)
+        var known = self.known.withLock { $0 }
+        if known.definitions != definitions {
+            let fresh = Known(definitions: definitions, faults: Self.faults(of: definitions))
+            self.known.withLock { $0 = fresh }
+            known = fresh
+        }
+        return known.faults.prefix(Self.warningsMax).map { fault -> Warning in
+            guard isDetailed else {
+                return Warning("\(fault.key) has a setting that cannot take effect", fix: "'meshnode status' names it")
+            }
+            return Warning("in \(fault.key), \(fault.error.message)", fix: fault.error.hint)
+        }
+    }
+
+    /// The first fault of each definition that has one.
+    private static func faults(of definitions: [ActorDefinition]) -> [Fault] {
+        zip(definitions, AgentDefinitions.faults(of: definitions)).compactMap { definition, errors -> Fault? in
+            errors.first.map { Fault(key: definition.name, error: $0) }
+        }
+    }
+}
