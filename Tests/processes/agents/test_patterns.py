@@ -68,8 +68,8 @@ class Patterns(AgentCase):
             self.assertEqual((run["output"], "re: look" in last(model.requests[1])), ("done", True))
 
     def test_input_is_redacted_before_the_model_and_the_session_see_it(self):
-        rules = [{"type": "pii_detection"}, {"type": "topic_filter", "blocked_topics": ["Poker"]}]
-        rules.append({"type": "topic_filter", "blocked_topics": ["bombs"], "action": "block"})
+        rules = [{"type": "pii_detection"}, {"type": "topic_filter", "blocked_topics": ["Poker"], "action": "warn"}]
+        rules.append({"type": "topic_filter", "blocked_topics": ["bombs"]})
         model = self.model(echo)
         agent = self.agent(model, guardrails={"input": rules}, prompts={"system": "{{ query }}"})
         run = self.ask(agent, "poker a@b.org", session="s")

@@ -50,7 +50,8 @@ public enum AgentDefinitions {
                     at: tool?.place ?? part.document.place,
                     hint: "remove one of these \(tool == nil ? "calls" : "tools")")
             }
-            return try ActorDefinition(agent: name, kind: self.kind, compiled: json, from: part)
+            let compiled = Guardrails.statingActions(in: json)
+            return try ActorDefinition(agent: name, kind: self.kind, compiled: compiled, from: part)
         }
         let flows: DefinitionReader.KindReader = { part throws(DocumentError) in try FlowSpec.definition(part) }
         let own: [String: DefinitionReader.KindReader] = [

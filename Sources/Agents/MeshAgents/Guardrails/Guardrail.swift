@@ -56,7 +56,11 @@ struct Guardrail: Sendable, Decodable {
             self.detectors = try Self.entities(in: fields, of: decoder).map(\.detector) + Detector.names(list("names"))
             self.classifier = try classifier()
         case "topic_filter":
+            // `Guardrails.statingActions` gives a new definition its action.
             standard = .warn
+            if chosen == nil {
+                decoder.refuse("has no action, so it only warns", hint: "apply it again, and it blocks")
+            }
             self.blockedTopics = try list("blocked_topics", "forbidden_topics")
             self.allowedTopics = try list("allowed_topics")
             self.classifier = try classifier()

@@ -202,6 +202,30 @@ extension Guardrails: Decodable {
     }
 }
 
+extension Guardrails {
+    /// A compiled agent in which each topic filter without an action has `action: block`.
+    ///
+    /// The default is stored, so that an open run keeps the action that it began with, on a node of any version.
+    static func statingActions(in compiled: JSONValue) -> JSONValue {
+        guard var top = compiled.object, var spec = top["spec"]?.object, let sides = spec["guardrails"]?.object else {
+            return compiled
+        }
+        func stating(_ rule: JSONValue) -> JSONValue {
+            guard var fields = rule.object, fields["type"]?.string == "topic_filter", fields["action"]?.string == nil
+            else { return rule }
+            fields["action"] = .string("block")
+            return .object(fields)
+        }
+        let stated = sides.mapValues { side -> JSONValue in
+            guard let rules = side.array else { return side }
+            return .array(rules.map(stating))
+        }
+        spec["guardrails"] = .object(stated)
+        top["spec"] = .object(spec)
+        return .object(top)
+    }
+}
+
 extension Guardrail {
     /// Whether redacting alters the text.
     func changes(_ found: LabeledText, _ detectors: [Detector]) throws -> Bool {

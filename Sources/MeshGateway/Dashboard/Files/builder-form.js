@@ -84,7 +84,7 @@ function guardrail(fields, path, { type }) {
   const at = (key) => [...path, key];
   return [
     fields.choice("Type", at("type"), Object.values(GUARDRAILS).map((each) => each.type)),
-    fields.choice("Action", at("action"), ["redact", "block", "warn"], type === "topic_filter" ? "warn" : "redact"),
+    fields.choice("Action", at("action"), ["redact", "block", "warn"], type === "topic_filter" ? "block" : "redact"),
     type === "topic_filter" && fields.texts("Blocked topics", at("blocked_topics"), "Topic"),
     type === "content_filter" && [
       fields.texts("Forbidden keywords", at("forbidden_keywords"), "Keyword"),
