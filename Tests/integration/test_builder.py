@@ -28,7 +28,7 @@ spec:
       type: webhook
       url: URL/orders
       headers: {X-Token: SECRET, X-Region: "${REGION:-eu}"}
-  permissions: {denied_actions: [refund]}
+  permissions: {denied_actions: [recall]}
 """
 FLOW = """\
 apiVersion: meshnode/v1

@@ -40,7 +40,7 @@ class Tools(MemoryCase):
 
     def test_permissions_rate_limits_and_client_tools(self):
         show = {"name": "show", "type": "client", "rate_limit": {"max_calls": 2, "window": 600}}
-        permissions = {"allowed_actions": ["s*"], "denied_actions": ["shred"]}
+        permissions = {"allowed_actions": ["s*"], "denied_actions": ["*red"]}
         others = [{"name": name, "type": "client"} for name in ["shred", "other"]]
         agent = self.agent_with(show, *others, permissions=permissions)
         run = self.ask(agent, json.dumps(["show", {"card": 7}]))

@@ -11,6 +11,7 @@ from agent_support import AgentCase, agent_tool, webhook_tool
 from document_support import PNG, pdf
 from numbers_in_texts import OTHERS, PHONES
 from scripted import Call, echo
+from service_mocks import Service, mcp
 
 PII = {"type": "pii_detection"}
 NO_POKER = {"type": "topic_filter", "blocked_topics": ["poker"], "action": "block"}
@@ -216,6 +217,25 @@ class Applying(AgentCase):
     def test_the_budget_of_a_request_warns_in_its_run(self) -> None:
         run = self.ask(self.agent(self.model(echo)), budget={"cost": 1})
         self.assertIn("budget.cost does not count this step", json.dumps(run))
+
+    def test_a_denial_that_matches_no_tool_is_refused(self) -> None:
+        spec = {"model": {"primary": self.candidate("m")}, "tools": [{"name": "workspace", "type": "builtin"}]}
+        for denial in "write_file", "*_delete":
+            denying = {**spec, "permissions": {"denied_actions": ["edit", denial]}}
+            self.refuse(self.apply("denying", denying), 1, f"denies '{denial}', which matches none")
+        self.succeed(self.apply("denying", {**spec, "permissions": {"denied_actions": ["workspace", "*rit*"]}}))
+
+    def test_a_denial_is_checked_when_the_last_server_lists_its_tools(self) -> None:
+        def entry(name: str, *tools: str) -> dict[str, str]:
+            server = self.enterContext(Service(lambda request: mcp(request, {tool: {} for tool in tools})))
+            return {"name": name, "type": "mcp_http", "url": server.url}
+
+        model, tools = self.model(echo), [entry("crm", "look", "user_delete"), entry("shop", "look", "drop")]
+        agent = self.agent(model, tools=tools, permissions={"denied_actions": ["*_delete", "dorp"]})
+        self.assertIn("denies 'dorp'", self.ask(agent, status="failed")["error"]["message"])
+        self.assertEqual(model.requests, [])
+        self.ask(self.agent(model, tools=tools, permissions={"denied_actions": ["*_delete", "drop", "shop_look"]}))
+        self.assertEqual([tool["function"]["name"] for tool in model.requests[0].body["tools"]], ["look"])
 
     def test_a_rule_that_cannot_take_effect_is_refused(self) -> None:
         for rule, fault in [

@@ -74,6 +74,11 @@ extension AgentSpec: Decodable {
                 "skills", "give the tool '\(ToolCall.skillTool)', which the agent has too", hint: "rename that tool")
         }
         self.permissions = try ToolPermissions(spec.section("permissions"))
+        if let denial = self.permissions.unmatchedDenial(among: self.tools) {
+            spec.refuse(
+                "permissions", "denies '\(denial.prefix(64))', which matches none of the agent's tools",
+                hint: "correct that entry of denied_actions, or remove it")
+        }
         self.memory = try MemorySpec(in: spec)
         self.channels = try spec.optional("channels", as: [Tolerated<Channel>].self)?.compactMap(\.value) ?? []
         if !self.tools.contains(where: \.usesWorkspace) { try self.channels.refuseBases(in: spec) }

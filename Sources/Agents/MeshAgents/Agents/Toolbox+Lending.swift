@@ -40,7 +40,7 @@ extension Toolbox {
             if case .actorMethod = tool.action { return tool.entry == server || place >= 0 }
             return !tool.isClients && (!tool.isServer || index <= place)
         }.map(\.element)
-        toolbox = try await toolbox.listed(in: run, skills: lent.skills, isRecorded: false)
+        toolbox = try await toolbox.listed(in: run, skills: lent.skills, isRecorded: false, checksDenials: false)
         toolbox.workspace = try await self.workspace(ofWorker: run)
         toolbox.isLent = true
         return try await toolbox.perform(call, key: key, in: run)

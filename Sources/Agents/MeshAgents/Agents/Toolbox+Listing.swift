@@ -15,7 +15,9 @@ struct ListedTool: Codable, Sendable {
 extension Toolbox {
     /// The toolbox for one run, with the tools of its MCP servers, the parameters of its functions, and that version
     /// of its skills. If it `isRecorded`, each listing is a step, so that a replay sees the same tools.
-    func listed(in run: RunContext, skills: String?, isRecorded: Bool = true) async throws -> Toolbox {
+    func listed(in run: RunContext, skills: String?, isRecorded: Bool = true, checksDenials: Bool = true) async throws
+        -> Toolbox
+    {
         func list<Value: Codable & Sendable>(_ entry: ToolSpec, _ body: () async throws -> Value) async throws -> Value
         {
             guard isRecorded else { return try await body() }
@@ -27,13 +29,17 @@ extension Toolbox {
         var names = Set(self.tools.filter { !$0.isServer }.map(\.name) + (skills == nil ? [] : [ToolCall.skillTool]))
         // The tools of an actor's entry follow one another, and share a listing.
         var methods: [ListedTool] = []
+        var served: [String: [String]] = [:]
         for entry in self.tools {
             switch entry.action {
             case .mcp(let server):
                 guard !self.permissions.denies([entry.name]) else { continue }
-                let listed = try await list(entry) {
-                    try await server.tools(timeout: entry.timeout, using: self.environment)
+                let listed = try await list(entry) { [served] () async throws -> [ListedTool] in
+                    let found = try await server.tools(timeout: entry.timeout, using: self.environment)
+                    if checksDenials { try self.checkDenials(with: found, of: entry, after: served) }
+                    return found
                 }
+                served[entry.name] = listed.map(\.name)
                 toolbox.add(listed, of: server, entry, avoiding: &names)
             case .function(let name, _) where !entry.hasParameters && self.permissions.permits(entry.name):
                 let found = try await list(entry) { try Self.contract(of: name, in: run) }
@@ -72,6 +78,17 @@ extension Toolbox {
             toolbox.permissions = self.permissions.allowing(tool.name)
         }
         return toolbox
+    }
+
+    /// Throws for a denial that `apply` could not check, once the last server has listed its tools.
+    func checkDenials(with found: [ListedTool], of entry: ToolSpec, after earlier: [String: [String]]) throws {
+        guard case .mcp(let server) = entry.action, server.selected == nil else { return }
+        var listed = earlier
+        listed[entry.name] = found.map(\.name)
+        guard let denial = self.permissions.unmatchedDenial(among: self.tools, listed: listed) else { return }
+        throw AgentError(
+            .unknownTool, "spec.permissions denies '\(denial.prefix(64))', which matches none of the agent's tools",
+            hint: "correct that entry of denied_actions, or remove it")
     }
 
     mutating func add(

@@ -11,7 +11,7 @@ extension Toolbox: SharedTools {
     func isOnce(server: String) -> Bool { self.tools.contains { $0.name == server && $0.once } }
 
     func list() async throws -> JSONValue {
-        let toolbox = try await self.ofServers()
+        let toolbox = try await self.ofServers(checksDenials: true)
         return .array(
             zip(toolbox.permitted, toolbox.descriptions).map {
                 [
@@ -24,7 +24,7 @@ extension Toolbox: SharedTools {
     func call(_ call: ToolCall, server: String, of agent: String, as step: RunStep, in run: RunContext) async throws
         -> String
     {
-        var toolbox = try await self.ofServers()
+        var toolbox = try await self.ofServers(checksDenials: false)
         toolbox.tools.removeAll { $0.entry != server }
         let (tool, arguments) = try toolbox.check(call) { false }
         guard case .external(let external) = tool.action else { preconditionFailure("\(tool.name) is no MCP tool") }
@@ -43,10 +43,11 @@ extension Toolbox: SharedTools {
         FileLoader(model: model, run: run, guardian: self.environment.guardian)
     }
 
-    private func ofServers() async throws -> Toolbox {
+    private func ofServers(checksDenials: Bool) async throws -> Toolbox {
         var toolbox = self
         toolbox.tools = []
         var names = Set(self.tools.filter { !$0.isServer }.map(\.name))
+        var served: [String: [String]] = [:]
         for entry in self.tools where !self.permissions.denies([entry.name]) {
             guard case .mcp(let server) = entry.action else { continue }
             guard !entry.requiresApproval else {
@@ -55,6 +56,8 @@ extension Toolbox: SharedTools {
                     hint: "use tools_of, which asks for approvals, or call that agent")
             }
             let listed = try await server.tools(timeout: entry.timeout, using: self.environment)
+            if checksDenials { try self.checkDenials(with: listed, of: entry, after: served) }
+            served[entry.name] = listed.map(\.name)
             toolbox.add(listed, of: server, entry, avoiding: &names)
         }
         return toolbox

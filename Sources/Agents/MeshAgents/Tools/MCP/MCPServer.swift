@@ -23,7 +23,7 @@ public struct MCPServer: Sendable {
     /// How messages name the server.
     let subject: String
     /// The tools that the agent gets; nil for all.
-    private let selected: [String]?
+    let selected: [String]?
 
     init(_ fields: FieldReader, type: String) throws {
         // Astromesh's schema requires only a tool's name and type.
