@@ -26,8 +26,8 @@ final class DefinitionFaults: Sendable {
     private let known = Mutex(Known())
 
     /// Throws the first fault.
-    static func refuse(_ definitions: [ActorDefinition]) throws(MeshError) {
-        guard let fault = Self.faults(of: definitions).first else { return }
+    static func refuse(_ definitions: [ActorDefinition], beside applied: [ActorDefinition]) throws(MeshError) {
+        guard let fault = Self.faults(of: definitions, beside: applied).first else { return }
         throw MeshError(.invalidArgument, "\(fault.key): \(fault.error.message)", hint: fault.error.hint)
     }
 
@@ -42,7 +42,7 @@ final class DefinitionFaults: Sendable {
         let definitions = Self.stored(in: runtime)
         var known = self.known.withLock { $0 }
         if known.definitions != definitions {
-            let fresh = Known(definitions: definitions, faults: Self.faults(of: definitions))
+            let fresh = Known(definitions: definitions, faults: Self.faults(of: definitions, beside: []))
             self.known.withLock { $0 = fresh }
             known = fresh
         }
@@ -55,8 +55,9 @@ final class DefinitionFaults: Sendable {
     }
 
     /// The first fault of each definition that has one.
-    private static func faults(of definitions: [ActorDefinition]) -> [Fault] {
-        zip(definitions, AgentDefinitions.faults(of: definitions)).compactMap { definition, errors -> Fault? in
+    private static func faults(of definitions: [ActorDefinition], beside applied: [ActorDefinition]) -> [Fault] {
+        let ofAgents = AgentDefinitions.faults(of: definitions, beside: applied)
+        return zip(definitions, ofAgents).compactMap { definition, errors -> Fault? in
             errors.first.map { Fault(key: definition.name, error: $0) }
         }
     }

@@ -37,7 +37,7 @@ struct MeshDefinitions: Sendable {
     func apply(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
         try self.contracts.refuseDeclared(definitions.map(\.name))
         let definitions = self.keepingOrigins(definitions)
-        try DefinitionFaults.refuse(definitions)
+        try DefinitionFaults.refuse(definitions, beside: DefinitionFaults.stored(in: self.runtime))
         var warnings = try await self.check(definitions)
         let seen = self.runtime.definitionSnapshot
         let projects = try Project.all(in: seen)
@@ -65,7 +65,7 @@ struct MeshDefinitions: Sendable {
     func preview(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
         try self.contracts.refuseDeclared(definitions.map(\.name))
         let definitions = self.keepingOrigins(definitions)
-        try DefinitionFaults.refuse(definitions)
+        try DefinitionFaults.refuse(definitions, beside: DefinitionFaults.stored(in: self.runtime))
         let warnings = try await self.check(definitions, isPreview: true)
         try Namespaces(self.runtime).checkHasRoom(for: definitions)
         let views = try await self.runtime.preview(self.schedules.signed(definitions))

@@ -60,7 +60,8 @@ struct ProjectService: ProjectControl {
         let read = try self.definitions.read(DefinitionFiles(source.files))
         let before = try await self.change(name) { _ in }
         // A rollback is not staged here, so it can return to definitions that would be refused as new ones.
-        try DefinitionFaults.refuse(read)
+        let others = DefinitionFaults.stored(in: self.runtime).filter { !before.keys.contains($0.name) }
+        try DefinitionFaults.refuse(read, beside: others)
         let variables = try await self.variables(given: source.variables, of: before)
         try source.checkSecrets(among: variables)
         let programs = try ReleaseDefinitions(read, of: before.release("")).programs

@@ -187,26 +187,34 @@ class Applying(AgentCase):
     def candidate(self, name: str, **fields: object) -> dict[str, object]:
         return {"endpoint": "http://127.0.0.1:1", "model": name, **fields}
 
-    def test_a_limit_on_money_names_each_model_without_a_price(self) -> None:
+    def test_a_limit_on_money_needs_the_price_of_each_model(self) -> None:
         priced = self.candidate("priced", price=PRICE)
         limit = {"guardrails": {"output": [{"type": "cost_limit", "max_cost_per_turn": 1}]}}
         roles = {"planner": {"candidates": [{"provider": "mesh", "model": "served"}]}}
-        said = self.warnings(
-            "own", {"model": {"primary": priced, "fallback": self.candidate("spare"), "roles": roles}, **limit}
-        )
-        self.assertEqual(re.findall(r"cost_limit does not count the \w+ model '(\w+)'", said), ["served", "spare"])
+        for name, models in {"spare": {"fallback": self.candidate("spare")}, "served": {"roles": roles}}.items():
+            refused = self.apply("own", {"model": {"primary": priced, **models}, **limit})
+            self.refuse(refused, 1, "cost_limit does not count", f"model '{name}', which has no price")
         free = self.candidate("free", price={"input": 0, "output": 0})
         self.assertEqual(self.warnings("own", {"model": {"primary": priced, "fallback": free}, **limit}), "")
 
         # The model is two calls away, and either end may be applied last.
-        leaf, top = {"model": {"primary": self.candidate("far")}}, {"model": {"primary": priced}, **limit}
+        leaf = {"model": {"primary": self.candidate("far")}}
+        top = {"model": {"primary": priced}, "tools": [agent_tool("middle")], **limit}
         self.assertEqual(self.warnings("leaf", leaf), "")
         self.assertEqual(self.warnings("middle", {"model": {"primary": priced}, "tools": [agent_tool("leaf")]}), "")
-        self.assertIn("'far' of the agent 'leaf'", self.warnings("top", {**top, "tools": [agent_tool("middle")]}))
+        self.refuse(self.apply("top", top), 1, "'far' of the agent 'leaf'")
         schedule = {"agent": "middle", "cron": "0 0 1 1 *", "budget": {"cost": 1}}
-        self.assertIn("budget.cost does not count", self.warnings("yearly", schedule, "Schedule"))
-        said = self.warnings("leaf", leaf)
-        self.assertEqual(re.findall("of the (.*?) does not count", said), ["agent 'top'", "schedule 'yearly'"])
+        self.refuse(self.apply("yearly", schedule, "Schedule"), 1, "budget.cost does not count")
+        self.assertEqual(self.warnings("leaf", {"model": {"primary": priced}}), "")
+        self.assertEqual(self.warnings("top", top), "")
+        self.refuse(self.apply("leaf", leaf), 1, "of the agent 'top' does not count")
+
+        # A limit in another namespace does not hold the model back, so the status names its stored definition.
+        self.succeed(self.apply("top", top, metadata={"name": "top", "namespace": "sales"}))
+        self.assertNotIn("agent/top", " ".join(self.get("/v1/status")["node"]["warnings"]))
+        self.assertEqual(self.warnings("leaf", leaf), "")
+        self.assertIn("in agent/top, the guardrail cost_limit", " ".join(self.get("/v1/status")["node"]["warnings"]))
+        self.get("/v1/agents/top")
 
     def test_cost_optimized_needs_every_price(self) -> None:
         model = {"primary": self.candidate("a", price=PRICE), "routing": {"strategy": "cost_optimized"}}
@@ -214,9 +222,16 @@ class Applying(AgentCase):
         self.assertIn("cost_optimized takes the openai_compat model 'b' for free, since it has no price", said)
         self.assertEqual(self.warnings("cheap", {"model": {**model, "fallback": self.candidate("b", price=PRICE)}}), "")
 
-    def test_the_budget_of_a_request_warns_in_its_run(self) -> None:
-        run = self.ask(self.agent(self.model(echo)), budget={"cost": 1})
-        self.assertIn("budget.cost does not count this step", json.dumps(run))
+    def test_no_model_without_a_price_is_called_under_a_budget_of_money(self) -> None:
+        model = self.model(echo)
+        agent = self.agent(model)
+        self.succeed(self.apply("above", {"flow": {"agent": agent}}, "Flow"))
+        for name in agent, "above":
+            run = self.ask(name, budget={"cost": 1}, status="failed")
+            self.assertIn("budget.cost cannot count", json.dumps(run["error"]))
+        self.assertEqual(model.requests, [])
+        self.ask("above", budget={"tokens": 1000})
+        self.ask(self.agent(model, primary={"price": PRICE}), budget={"cost": 1})
 
     def test_a_denial_that_matches_no_tool_is_refused(self) -> None:
         spec = {"model": {"primary": self.candidate("m")}, "tools": [{"name": "workspace", "type": "builtin"}]}

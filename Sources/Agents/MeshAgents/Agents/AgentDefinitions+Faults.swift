@@ -6,8 +6,12 @@ package import MeshPlacement
 
 extension AgentDefinitions {
     /// For each of `definitions`, in order: its settings that cannot take effect.
-    package static func faults(of definitions: [ActorDefinition]) -> [[DocumentError]] {
-        definitions.map { Self.ownFaults(of: $0) }
+    package static func faults(of definitions: [ActorDefinition], beside applied: [ActorDefinition])
+        -> [[DocumentError]]
+    {
+        let known = Dictionary((applied + definitions).map { ($0.name, $0) }) { $1 }
+        let prices = PriceCheck(among: known)
+        return definitions.map { Self.ownFaults(of: $0) + prices.faults(of: $0) }
     }
 
     private static func ownFaults(of definition: ActorDefinition) -> [DocumentError] {

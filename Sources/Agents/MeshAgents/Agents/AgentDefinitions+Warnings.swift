@@ -14,7 +14,6 @@ extension AgentDefinitions {
     /// For each of `definitions`, in order: what it asks for and we lack, and what it refers to and does not exist.
     public static func warnings(for definitions: [ActorDefinition], beside applied: [ActorDefinition]) -> [[String]] {
         let known = Dictionary((applied + definitions).map { ($0.name, $0) }) { $1 }
-        let prices = PriceWarnings(among: known)
         return definitions.map { definition in
             guard case .named(let kind, let compiled) = definition.handler,
                 let json = try? JSON.decode(JSONValue.self, from: compiled)
@@ -29,7 +28,7 @@ extension AgentDefinitions {
             }
             warnings += spec?.referenceWarnings(among: known) ?? flow?.toolWarnings ?? []
             warnings += (json["spec"]?["tools"]?.array ?? []).flatMap(VariableExpansion.warnings)
-            warnings += prices.warnings(for: definition)
+            if let spec { warnings += PriceCheck.warnings(for: spec) }
             if let pipeline = try? RAGSpec.read(definition) {
                 warnings += pipeline.references.flatMap { $0.warnings(among: known) }
             }

@@ -25,6 +25,20 @@ extension Attempt {
         if end.error?.has(.budgetExceeded) == true, self.record.rows == nil { try await self.enforceBudgets() }
     }
 
+    /// Whether the budget of this run, or of one above it, limits the cost.
+    func needsPrice() async throws -> Bool {
+        let record = self.record
+        var isLimited = record.open?.costs.budget?.cost != nil
+        for run in record.parent?.budgets ?? [] where !isLimited && SystemPath.isSegment(run) {
+            isLimited = try await self.actors.record(of: run)?.open?.costs.budget?.cost != nil
+        }
+        guard isLimited else { return false }
+        // A stored run that has already used a model without a price goes on.
+        return self.withHistory { history in
+            !history.steps.values.contains { $0.start.kind == .model && $0.end?.isUnpriced == true }
+        }
+    }
+
     /// Counts the step that the command ends, and stops the run if it has exceeded a budget.
     ///
     /// The step is recorded before the stop, since a stopped run may end without its attempt.

@@ -58,8 +58,10 @@ final class StepObserver: Sendable {
         let step =
             attempt.service.settings.isEphemeral
             ? nil : WaitingStep(attempt: attempt, key: start.key, isOnce: start.once == true)
-        var end = await StepActivity.$current.withValue(activity) {
-            await ModelCaller.$current.withValue(ModelCaller(attempt.record)) {
+        var caller = ModelCaller(attempt.record)
+        caller.needsPrice = { try await attempt.needsPrice() }
+        var end = await StepActivity.$current.withValue(activity) { [caller] in
+            await ModelCaller.$current.withValue(caller) {
                 await WaitingStep.$current.withValue(step) { await body() }
             }
         }

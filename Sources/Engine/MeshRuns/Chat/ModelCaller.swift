@@ -12,6 +12,8 @@ package struct ModelCaller: Sendable {
     package var lane = ""
     /// Its client cannot take back text that it has received.
     package var failsFast = false
+    /// Whether a budget limits the cost, so that only a model with a price may answer. It may ask the mesh.
+    package var needsPrice: @Sendable () async throws -> Bool = { false }
 
     package init() {}
 }

@@ -38,6 +38,15 @@ final class ModelRouter: LimitedModel {
         var errors: [AgentError] = []
         let turn = group.requests.wrappingAdd(1, ordering: .relaxed).oldValue
         let chosen = try self.order(in: group, for: request, turn: turn)
+        if let unpriced = chosen.map({ group.spec.candidates[$0] }).first(where: { !$0.price.isGiven }),
+            try await ModelCaller.current.needsPrice()
+        {
+            throw AgentError(
+                .invalidArgument,
+                "budget.cost cannot count the \(unpriced.providerName) model '\(unpriced.model.prefix(128))', "
+                    + "which has no price",
+                hint: "give the model a price in an agent's spec.model, or limit the budget's tokens instead")
+        }
         // A model whose circuit is open may have recovered, so it goes last instead of failing the call.
         var doubted: [Int] = []
         for index in chosen where request.providerKey == nil && group.health.withLock({ $0[index].isDoubted(at: .now) })

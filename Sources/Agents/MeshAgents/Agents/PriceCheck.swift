@@ -1,13 +1,15 @@
 internal import MeshAPI
+internal import MeshDocuments
 internal import MeshEngine
+internal import MeshJournal
 internal import MeshModels
 internal import MeshPlacement
 
-/// Tells `apply` where a limit on money meets a model without a price, whose calls count as free.
+/// Finds where a limit on money meets a model without a price, whose calls count as free.
 ///
-/// The cost of a run includes its children, so the limit and the model may be in different definitions. Both get the
-/// warning.
-final class PriceWarnings {
+/// The cost of a run includes its children, so the limit and the model may be in different definitions. Both have
+/// the fault.
+final class PriceCheck {
     private struct Entry {
         var callees: [String] = []
         var unpriced: [String] = []
@@ -15,7 +17,7 @@ final class PriceWarnings {
         var limit: String?
     }
 
-    private static let fix = "add price: {input: N, output: N}, for a million tokens"
+    private static let fix = "add price: {input: N, output: N}, for a million tokens, with 0 for a free model"
 
     private let known: [String: ActorDefinition]
     private var entries: [String: Entry] = [:]
@@ -27,28 +29,29 @@ final class PriceWarnings {
 
     init(among known: [String: ActorDefinition]) { self.known = known }
 
-    func warnings(for definition: ActorDefinition) -> [String] {
+    static func warnings(for spec: AgentSpec) -> [String] {
+        spec.model.unpricedInCostOrder.map { "cost_optimized takes \($0) for free, since it has no price; \(Self.fix)" }
+    }
+
+    func faults(of definition: ActorDefinition) -> [DocumentError] {
+        guard !self.limited.isEmpty else { return [] }
         let key = definition.name
-        let own = self.entry(definition.name)
-        var warnings = (AgentSpec(definition)?.model.unpricedInCostOrder ?? []).map {
-            "cost_optimized takes \($0) for free, since it has no price; \(Self.fix)"
-        }
+        let own = self.entry(key)
+        var messages: [String] = []
         if let limit = own.limit {
             for other in self.reach(of: key) {
                 let place = other == key ? "" : " of \(Self.title(other))"
-                warnings += self.entry(other).unpriced.map {
-                    "\(limit) does not count \($0)\(place), which has no price; \(Self.fix)"
-                }
+                messages += self.entry(other).unpriced.map { "\(limit) does not count \($0)\(place)" }
             }
         }
-        guard !own.unpriced.isEmpty else { return warnings }
-        for other in self.limited where other != key && self.reach(of: other).contains(key) {
-            warnings += own.unpriced.map {
-                "\(self.entry(other).limit ?? "") of \(Self.title(other)) does not count \($0), which has no price; "
-                    + Self.fix
-            }
+        for other in self.limited where other != key && !own.unpriced.isEmpty {
+            // A limit in one namespace must not keep another from applying its agents.
+            guard self.known[other]?.namespace == definition.namespace, self.reach(of: other).contains(key),
+                let limit = self.entry(other).limit
+            else { continue }
+            messages += own.unpriced.map { "\(limit) of \(Self.title(other)) does not count \($0)" }
         }
-        return warnings
+        return messages.map { DocumentError("\($0), which has no price", at: nil, hint: Self.fix) }
     }
 
     /// The definition, and all that its runs may call.
