@@ -23,7 +23,7 @@ struct TroubleSurvey: MeshService {
 
     private struct Report: Codable, Sendable {
         var runs: RunTroubles.Report
-        /// Notes about the member's machine, certificate and channels.
+        /// Notes about the member's machine, certificate, watched directory and channels.
         var own: [Note]
         /// Notes about partitions that have no leader.
         var partitions: [Note]
@@ -115,8 +115,8 @@ struct TroubleSurvey: MeshService {
 
     var ownWarnings: [Warning] {
         let channels = (self.slack.troubles + self.tickets.troubles).prefix(Self.warningsMax)
-        return self.room.warnings + self.leaks.warnings + self.certificateWarnings
-            + channels.map { Warning($0.text, fix: $0.fix) }
+        let machine = self.room.warnings + self.leaks.warnings + self.certificateWarnings
+        return machine + self.definitionFaults.directoryWarnings + channels.map { Warning($0.text, fix: $0.fix) }
     }
 
     private var certificateWarnings: [Warning] {

@@ -32,6 +32,7 @@ extension Daemon {
         } report: { result in
             switch result {
             case .success(let definitions):
+                self.definitionFaults.note(nil, ofDirectory: directory)
                 let changes = definitions.filter { $0.change != "unchanged" }.map { "\($0.name) \($0.change)" }
                 logger.info(
                     "definitions applied",
@@ -45,6 +46,7 @@ extension Daemon {
                     }
                 }
             case .failure(let error):
+                self.definitionFaults.note(error, ofDirectory: directory)
                 logger.error(
                     "definitions not applied; the previous ones stay",
                     metadata: ["directory": "\(directory)", "error": "\(error.message)", "hint": "\(error.hint)"])

@@ -13,7 +13,7 @@ internal import MeshRuntime
 /// It skips hidden entries, editors' files, installed packages, and files without a definition. Symbolic links are
 /// followed, because Kubernetes mounts a ConfigMap as links.
 package struct DefinitionDirectory {
-    private static let extensions = [".yaml", ".yml", ".json"]
+    static let extensions = [".yaml", ".yml", ".json"]
     private static let entriesMax = 20_000
     /// Far above a definition's limit, so that a large lock or data file is passed over without a word.
     private static let searchedBytesMax = 16 << 20

@@ -24,6 +24,23 @@ final class DefinitionFaults: Sendable {
 
     /// `status` is asked often, and definitions change seldom.
     private let known = Mutex(Known())
+    private let directoryFailure = Mutex<Warning?>(nil)
+
+    /// Not empty while the directory of `--definitions` is not in force.
+    var directoryWarnings: [Warning] { self.directoryFailure.withLock { $0 }.map { [$0] } ?? [] }
+
+    /// Notes the latest result of applying that directory. An error may quote a file, so only the file's name is kept.
+    func note(_ error: MeshError?, ofDirectory directory: String) {
+        let warning = error.map { error -> Warning in
+            let place = String(error.message.prefix { $0 != ":" })
+            let isNamed = DefinitionDirectory.extensions.contains { place.hasSuffix($0) }
+            let cause = isNamed || ActorDefinition.isPrefixedKey(place) ? " because of \(place)" : ""
+            return Warning(
+                "the definitions in \(directory) are not applied\(cause), and the previous ones stay",
+                fix: "the node's log has the error", isGrave: true)
+        }
+        self.directoryFailure.withLock { $0 = warning }
+    }
 
     /// Throws the first fault.
     static func refuse(_ definitions: [ActorDefinition], beside applied: [ActorDefinition]) throws(MeshError) {

@@ -132,9 +132,13 @@ class Start(DirectoryCase):
         self.save("b.yaml", broken("b"))
         node.wait_until("the mistake is logged", lambda: "b.yaml: line 6, column 3" in node.log.read_text())
         self.assertEqual(node.request("POST", "/v1/call/a/x", "1").json[0], "one")
+        self.assertIn("b.yaml", node.request("GET", "/v1/status").body.decode())
+        doctor = node.command("doctor")
+        self.assertEqual((doctor.returncode, "b.yaml" in doctor.stdout), (1, True), doctor.stdout)
         (self.project / "a.yaml").unlink()
         self.save("b.yaml", definition("b"))
         node.wait_until("b is applied and a stays", lambda: self.versions(node) == {"a": 1, "b": 1})
+        node.wait_until("the warning ends", lambda: b"not applied" not in node.request("GET", "/v1/status").body)
         self.assertEqual(node.stop(), 0)
 
     def test_a_conflict_is_applied_once_it_is_resolved(self):
