@@ -2,6 +2,7 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
 internal import MeshDocuments
+internal import MeshJournal
 internal import MeshKnowledge
 internal import MeshPlacement
 internal import MeshRuntime
@@ -75,7 +76,11 @@ final class DefinitionFaults: Sendable {
     private static func faults(of definitions: [ActorDefinition], beside applied: [ActorDefinition]) -> [Fault] {
         let ofAgents = AgentDefinitions.faults(of: definitions, beside: applied)
         return zip(definitions, ofAgents).compactMap { definition, errors -> Fault? in
-            errors.first.map { Fault(key: definition.name, error: $0) }
+            var errors = errors
+            if ServingDefinitions.kinds.contains(definition.kind), let json = definition.json {
+                errors += ServingDefinitions.faults(in: Document(json))
+            }
+            return errors.first.map { Fault(key: definition.name, error: $0) }
         }
     }
 }

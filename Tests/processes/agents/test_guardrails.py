@@ -252,6 +252,11 @@ class Applying(AgentCase):
         self.ask(self.agent(model, tools=tools, permissions={"denied_actions": ["*_delete", "drop", "shop_look"]}))
         self.assertEqual([tool["function"]["name"] for tool in model.requests[0].body["tools"]], ["look"])
 
+    def test_a_reservation_without_a_unit_is_refused(self) -> None:
+        for kind, memory in ("Model", 60), ("Worker", "24000"):
+            refused = self.apply("large", {"command": ["true"], "gpu": {"memory": memory}}, kind)
+            self.refuse(refused, 1, f"spec.gpu.memory has no unit, so it reserves {memory} bytes")
+
     def test_a_rule_that_cannot_take_effect_is_refused(self) -> None:
         for rule, fault in [
             ({"type": "content_filter"}, "input[0] checks nothing"),

@@ -138,6 +138,9 @@ extension Deployment: Decodable {
         guard let size = try? ByteCountText(parsing: memory), size.bytes > 0 else {
             throw fields.error("memory", "must be a size", hint: hint + (engine == .llamaCpp ? ", or 'auto'" : ""))
         }
+        if memory.last?.isNumber == true, size.bytes < 1 << 20 {
+            fields.refuse("memory", "has no unit, so it reserves \(size.bytes) bytes", hint: hint)
+        }
         return GPURequest(bytes: size.bytes, count: count)
     }
 

@@ -12,6 +12,9 @@ public enum ServingDefinitions {
         Dictionary(uniqueKeysWithValues: self.kinds.map { ($0, self.read) })
     }
 
+    /// The settings of a compiled model or worker that cannot take effect.
+    package static func faults(in document: Document) -> [DocumentError] { document.faults(decoding: Deployment.self) }
+
     private static func read(_ part: DocumentParser.Part) throws(DocumentError) -> ActorDefinition {
         let (deployment, json) = try part.document.compile(Deployment.self)
         guard let path = try? PathPattern("/meshnode/deployments/" + deployment.key) else {
