@@ -31,7 +31,7 @@ import Testing
         "what is a warning in an Astromesh file is an error in ours",
         arguments: [
             ("extra: 1", "extra is not supported, and is ignored"),
-            ("prats: []", "prats is not supported, and is ignored; did you mean 'parts'?"),
+            ("prats: [], parts: []", "prats is not supported, and is ignored"),
             ("program: x", "program is not supported in this version, so every run will fail"),
             ("parts: [{type: b, x: 1}]", "parts[0].type 'b' is not supported in this version, so parts[0] is left out"),
         ])
@@ -40,6 +40,13 @@ import Testing
         _ = try theirs.decode(Tolerated<File>.self)
         #expect(theirs.warnings(decoding: Tolerated<File>.self) == [expected])
         #expect(throws: DocumentError.self) { try ours.decode(Tolerated<File>.self) }
+    }
+
+    @Test("a near miss of an absent field still decodes, and is a fault")
+    func nearMiss() throws {
+        let document = try self.document("prats: []")
+        #expect(try document.decode(File.self).parts.isEmpty)
+        #expect(document.faults(decoding: File.self).map(\.hint) == ["did you mean 'parts'?"])
     }
 
     @Test("an unsupported value is an error when it is needed")

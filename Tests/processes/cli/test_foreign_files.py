@@ -124,6 +124,15 @@ class AstromeshFiles(AgentCase):
         (config / "typo.yaml").write_text(json.dumps(document("Agnet", "other", "astromesh/v1")))
         self.refuse(self.node.command("apply", "-f", config), 1, "did you mean 'Agent'")
 
+    def test_a_mistake_in_a_safety_setting_is_refused(self) -> None:
+        refund = {"name": "refund", "type": "client", "require_approval": True}
+        for spec, message in [
+            ({"tools": [refund]}, "did you mean 'requires_approval'"),
+            ({"rate": "slow"}, "spec.rate cannot take effect"),
+        ]:
+            agent = document("Agent", "careless", "astromesh/v1", model=self.spec(self.model(echo))["model"], **spec)
+            self.assertIn(message, json.dumps(self.request("POST", "/v1/definitions", agent, status=400)))
+
     def apply_skills(self, skills: object, version: str = "astromesh/v1") -> CompletedProcess[str]:
         spec = {"model": self.spec(self.model(echo))["model"], "identity": {"description": "Helps."}, "skills": skills}
         file = Path(self.enterContext(tempfile.TemporaryDirectory())) / "listed.agent.yaml"

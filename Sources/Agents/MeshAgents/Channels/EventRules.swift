@@ -23,8 +23,8 @@ struct EventRules: Sendable {
     private let labels: [String: Template]
 
     init(_ fields: FieldReader, isSlack: Bool) throws {
-        self.events = try fields.newer("events") { try Self.events(in: fields) }
-        self.condition = try fields.newer("when") { try Self.condition(in: fields) }
+        self.events = try fields.newer("events", isLimit: true) { try Self.events(in: fields) }
+        self.condition = try fields.newer("when", isLimit: true) { try Self.condition(in: fields) }
         func template(_ key: String) throws -> Template? {
             try fields.newer(key) {
                 guard let template: Template = try fields.optional(key) else { return nil }

@@ -19,7 +19,9 @@ struct SlackAudience: Sendable {
         let replies = try config.newer("replies") {
             try config.choice("replies", among: Replies.allCases.map(\.rawValue))
         }
-        let senders = try config.newer("senders") { try config.choice("senders", among: ["all", "own_organization"]) }
+        let senders = try config.newer("senders", isLimit: true) {
+            try config.choice("senders", among: ["all", "own_organization"])
+        }
         self.replies = replies.flatMap(Replies.init) ?? .all
         self.isOwnOrganizationOnly = senders == "own_organization"
     }

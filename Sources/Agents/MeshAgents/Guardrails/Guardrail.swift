@@ -83,7 +83,7 @@ struct Guardrail: Sendable, Decodable {
             self.detectors += try list("forbidden_keywords").map {
                 try Detector(phrases: [$0], finding: "blocked content")
             }
-            self.classifier = try fields.newer("classifier") { try classifier() }
+            self.classifier = try fields.newer("classifier", isLimit: true) { try classifier() }
         case "max_length":
             let characters =
                 try fields.integer("max_chars", in: 1...Int.max) ?? fields.integer("max_characters", in: 1...Int.max)

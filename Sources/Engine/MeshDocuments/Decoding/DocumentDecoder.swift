@@ -92,8 +92,13 @@ final class DocumentDecoder: Decoder {
         let names = keys.filter { known.insert($0).inserted }
         for field in fields where !known.contains(field.key) {
             guard self.findings.isLenient, field.key != "api_key" else { throw self.unknown(field, among: names) }
-            let guess = nearest(to: field.key, among: names).map { "; did you mean '\($0)'?" } ?? ""
-            self.warn("is not supported, and is ignored" + guess, at: [field.key])
+            // A near miss of an absent field is a typo, which may switch off an approval or a limit.
+            let absent = names.filter { name in !fields.contains { $0.key == name } }
+            if let guess = nearest(to: field.key, among: absent) {
+                self.refuse("is no known field", at: [field.key], hint: "did you mean '\(guess)'?")
+            } else {
+                self.warn("is not supported, and is ignored", at: [field.key])
+            }
         }
     }
 

@@ -134,9 +134,15 @@ public struct FieldReader {
     }
 
     /// Reads a field that a stored Astromesh file may have in any form. It must load, so there an error is a warning.
-    package func newer<Value>(_ key: String, _ read: () throws -> Value?) throws -> Value? {
+    /// If the field `isLimit` on what an agent does or who may use it, `apply` refuses the error all the same.
+    package func newer<Value>(_ key: String, isLimit: Bool = false, _ read: () throws -> Value?) throws -> Value? {
         do { return try read() } catch let error as DocumentError where self.decoder.isLenient {
-            self.warn(key, "is ignored: \(error.message)")
+            if isLimit {
+                let hint = error.hint.isEmpty ? "correct it" : error.hint
+                self.refuse(key, "cannot take effect: \(error.message)", hint: hint)
+            } else {
+                self.warn(key, "is ignored: \(error.message)")
+            }
             return nil
         }
     }

@@ -19,7 +19,7 @@ package struct Retention: Sendable {
 
     package init(_ spec: FieldReader) throws {
         self =
-            try spec.newer("retention") {
+            try spec.newer("retention", isLimit: true) {
                 guard let fields = try spec.section("retention") else { return nil }
                 var retention = Retention()
                 retention.runs = try Self.duration("runs", in: fields, hint: "write it with a unit, such as 30d")

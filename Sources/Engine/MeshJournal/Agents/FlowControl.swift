@@ -23,7 +23,7 @@ package struct FlowControl: Sendable {
         func read(rate: String? = nil, key: String? = nil) throws -> FlowControl {
             try FlowControl(rate: rate, key: key, hasLimit: hasLimit) { spec.error($0, $1) }
         }
-        self.rate = try spec.newer("rate") { try read(rate: spec.optional("rate")).rate }
+        self.rate = try spec.newer("rate", isLimit: true) { try read(rate: spec.optional("rate")).rate }
         self.key = try spec.newer("concurrency_key") { try read(key: spec.optional("concurrency_key")).key }
     }
 }

@@ -24,7 +24,7 @@ struct RetryPolicy: Sendable {
         self.retriesMax = retries ?? Self.retriesDefault
         self.handlesFailures = retries != nil
         self.wait = try fields.newer("wait") { try fields.duration("wait", in: .zero ... .seconds(30 * 86_400)) }
-        self.limits = try fields.newer("limits") {
+        self.limits = try fields.newer("limits", isLimit: true) {
             guard let section = try fields.section("limits") else { return nil }
             var limits = ProviderRequest.Limits(namespace: fields.namespaceOfDocument ?? "")
             limits.requests = try section.integer("requests_per_minute", in: 1...10_000_000)
