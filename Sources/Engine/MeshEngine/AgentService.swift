@@ -236,6 +236,11 @@ public struct AgentService: Sendable {
         request.gates += try agent.gates(at: start.draft == nil ? name : name + "~draft", in: self.engine)
         request.ownTimeout = agent.timeout?.wholeMilliseconds
         if self.settings.isEphemeral { try self.engine.refuseIfPaused(name) }
+        guard request.needsWorker || self.settings.mayHost(name) else {
+            throw MeshError(
+                .conflict, "an ephemeral run executes on this node, which does not meet the requirements of \(name)",
+                hint: "make a durable call, or ask a node that meets them")
+        }
         request.delay = start.delay
         request.budget = start.budget
         request.owner = self.caller.id

@@ -55,6 +55,8 @@ public struct AgentSettings: Sendable {
     public var recordsArguments = false
     /// The runs exist in memory only, and execute at most once.
     var isEphemeral = false
+    /// For an ephemeral run, whose mesh has only this node: whether the node meets an agent's `requires`.
+    var mayHost: @Sendable (_ agent: String) -> Bool = { _ in true }
     package var chunks = ChunkActor()
 
     public init() {}

@@ -130,6 +130,7 @@ public final class Engine: Sendable {
         var settings = self.settings
         // Parking would execute the function a second time, and no other attempt can follow.
         settings.isEphemeral = true
+        settings.mayHost = { self.executor.mayHost($0) }
         settings.parkAfter = .seconds(365 * 86_400)
         settings.lease = settings.parkAfter
         let engine = Engine(

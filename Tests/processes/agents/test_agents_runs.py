@@ -158,6 +158,16 @@ class Runs(AgentCase):
         self.assertEqual(model.requests[1].contents("user"), ["one", "two"])
         self.post_run(agent, {"query": "three"}, status=502)
 
+    def test_an_ephemeral_run_needs_a_node_that_meets_its_requirements(self):
+        model, ephemeral = self.model(echo), {"Meshnode-Delivery": "ephemeral"}
+        elsewhere = self.agent(model, requires="cpu.cores > 100000")
+        for headers in ephemeral, {**ephemeral, "Accept": "text/event-stream"}:
+            refusal = self.post_run(elsewhere, {"input": "hi"}, headers=headers, status=409)
+            self.assertIn("does not meet the requirements", str(refusal))
+        self.assertEqual(model.requests, [])
+        here = self.agent(model, requires="cpu.cores > 0")
+        self.assertEqual(self.post_run(here, {"input": "hi"}, headers=ephemeral)["output"], "re: hi")
+
     def test_an_ephemeral_run_leaves_no_record(self):
         hook = self.webhook(["shipped"])
         agent = self.agent(self.model([Call("lookup", {"order": 1})], echo), tools=[webhook_tool(hook)])

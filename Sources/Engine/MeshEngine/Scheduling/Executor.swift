@@ -143,6 +143,14 @@ struct Executor: MeshService {
         return hub.nodes(serving: self.engine.route(of: agent, nil)).first == self.mesh.localNode
     }
 
+    /// False if the agent has a requirement, and a run of it would not be placed on this node.
+    func mayHost(_ agent: String) -> Bool {
+        guard let placement = self.mesh.definition(named: AgentCatalog.key(of: agent))?.placement,
+            placement.requires != nil
+        else { return true }
+        return self.mesh.hosts(for: SystemPath.attempt(agent, "-"), placement).contains(self.mesh.localNode)
+    }
+
     func placement(of agent: String) -> ActorPlacement {
         guard let definition = self.mesh.definition(named: AgentCatalog.key(of: agent)) else { return ActorPlacement() }
         guard case .named("Agent", _) = definition.handler, let stored = StoredAgent(definition),
