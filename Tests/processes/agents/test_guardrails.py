@@ -165,6 +165,17 @@ class Supplied(AgentCase):
         lines = "\n".join(expected).splitlines()
         self.assertEqual((run["output"].splitlines(), streamed.splitlines()), (lines, lines))
 
+    def test_a_card_or_a_phone_is_found_in_a_json_number(self) -> None:
+        others = {"order": 4111111111111112, "amount": 4155552671}
+        given = {"paid_with": [4111111111111111], "phone": 4155552671, **others}
+        self.ask(self.guarded(PII), given)
+        got = json.loads(self.server.requests[0].contents("user")[0])
+        self.assertEqual(got, {"paid_with": ["[REDACTED_CC]"], "phone": "[REDACTED_PHONE]", **others})
+        self.ask(self.guarded({**PII, "entities": ["email"]}), given)
+        self.assertEqual(json.loads(self.server.requests[0].contents("user")[0]), given)
+        run = self.ask(self.guarded({**PII, "action": "block"}), {"card": 4111111111111111}, status="failed")
+        self.assertEqual(run["error"]["code"], "guardrail_blocked")
+
     def test_patterns_ignore_case_only_in_astromeshs_files(self) -> None:
         text, rules = "Project Heron", [{"type": "content_filter", "blocked_patterns": [r"project \w+"]}]
         for version, expected in {"astromesh": "[FILTERED]", "meshnode": text}.items():

@@ -159,7 +159,7 @@ extension Detector {
 }
 
 /// The first digit of a bank or travel card, and the Luhn check.
-private func isCard(_ digits: [UInt8]) -> Bool {
+func isCard(_ digits: [UInt8]) -> Bool {
     var sum = 0
     for (index, byte) in digits.reversed().enumerated() {
         let value = (Int(byte) - 48) << (index % 2)
