@@ -109,6 +109,11 @@ struct ModelCandidate: Sendable, Decodable {
             try routed?[0] ?? fields.choice("provider", among: names, unsupported: Providers.unsupported)
             ?? fields.choice("source", among: names, unsupported: Providers.unsupported) ?? "openai_compat"
         guard var provider = Providers.all[self.providerName] else { preconditionFailure("an unlisted provider") }
+        if !["provider", "source", "endpoint"].contains(where: { fields.states($0) }) {
+            decoder.refuse(
+                "has neither a provider nor an endpoint, so its requests go to api.openai.com",
+                hint: "add its endpoint, or 'provider: openai' if that is meant")
+        }
         var defaultModel = provider.defaultModel
         if self.providerName == "openai_compat", let server = try fields.optional("endpoint", as: Endpoint.self),
             !".\(server.host)".hasSuffix(".api.openai.com")

@@ -268,6 +268,10 @@ class Applying(AgentCase):
             refused = self.apply("large", {"command": ["true"], "gpu": {"memory": memory}}, kind)
             self.refuse(refused, 1, f"spec.gpu.memory has no unit, so it reserves {memory} bytes")
 
+    def test_a_model_says_where_its_requests_go(self) -> None:
+        models = {"primary": self.candidate("m"), "fallback": {"model": "llama"}}
+        self.refuse(self.apply("vague", {"model": models}), 1, "fallback has neither a provider nor an endpoint")
+
     def test_a_rule_that_cannot_take_effect_is_refused(self) -> None:
         for rule, fault in [
             ({"type": "content_filter"}, "input[0] checks nothing"),
