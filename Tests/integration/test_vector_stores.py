@@ -106,7 +106,7 @@ class RealServers(MemoryCase):
         self.assertRegex(passage["content"].lower(), "rotat|keyring|primary key")
 
         model = self.model(["Noted."])
-        semantic = {"embeddings": embeddings, "similarity_threshold": 0.4, "max_results": 1}
+        semantic = {"embeddings": embeddings, "similarity_threshold": 0.4, "max_results": 1, "scope": "agent"}
         agent = self.agent(model, memory={"semantic": semantic})
         for fact in ["I live in Lisbon.", "My dog is called Biscuit.", "I work night shifts."]:
             self.ask(agent, fact, session="monday")

@@ -134,7 +134,7 @@ class Keys(AccessCase):
 
     def test_sessions_idempotency_keys_and_memory_of_two_keys_are_separate(self):
         model = self.model(echo)
-        memory = {"semantic": {"embeddings": self.embeddings(), "similarity_threshold": 0.1}}
+        memory = {"semantic": {"embeddings": self.embeddings(), "similarity_threshold": 0.1, "scope": "agent"}}
         agent = self.agent(model, memory={**memory, "episodic": {"scope": "agent"}})
         ann, bob, same = self.key(), self.key(), {"headers": {"Idempotency-Key": "1"}, "session": "s"}
         first = self.run_as(ann, agent, "my pin is red", **same)

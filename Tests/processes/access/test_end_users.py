@@ -20,7 +20,7 @@ class EndUsers(AccessCase):
         self.ann, self.bob = (f"{name} {next(NUMBERS)}/é" for name in ("ann", "bob"))
 
     def remembering(self, model, **spec):
-        semantic = {"embeddings": self.embeddings(), "similarity_threshold": -1}
+        semantic = {"embeddings": self.embeddings(), "similarity_threshold": -1, "scope": "agent"}
         return self.agent(model, memory={"semantic": semantic, "episodic": {"scope": "agent"}}, **spec)
 
     def episodes(self, agent, **query):
@@ -43,6 +43,22 @@ class EndUsers(AccessCase):
         self.request("DELETE", f"/v1/memory/{agent}/episodic", status=204)
         self.assertEqual(self.episodes(agent, user=self.bob), [])
         self.assertEqual(self.erase(self.bob)["memories"], [agent])
+
+    def test_by_default_only_a_users_sessions_share_semantic_memory(self):
+        model = self.model(["Noted."])
+        agent = self.agent(model, memory={"semantic": {"embeddings": self.embeddings(), "similarity_threshold": -1}})
+        for text, fields in [("salary", {"session": "a"}), ("holiday", {"session": "b", "user": self.ann})]:
+            self.ask(agent, text, **fields)
+        self.ask(agent, "weather")
+        for fields, expected in [
+            ({"session": "c"}, []),
+            ({}, []),
+            ({"session": "a"}, ["salary"]),
+            ({"session": "d", "user": self.ann}, ["holiday"]),
+        ]:
+            self.ask(agent, "again", **fields)
+            prompt = model.requests[-1].recalled
+            self.assertEqual([word for word in ("salary", "holiday", "weather") if word in prompt], expected, fields)
 
     def test_a_cached_value_is_its_users(self):
         agent = self.agent_with({"name": "cache_store", "type": "builtin"})
@@ -144,7 +160,9 @@ class EndUsers(AccessCase):
             return json.dumps(self.request("POST", "/v1/definitions", document))
 
         semantic = {"embeddings": self.embeddings()}
-        self.assertIn("semantic is shared between all sessions", warnings(memory={"semantic": semantic}))
+        shared = {**semantic, "scope": "agent"}
+        self.assertIn("semantic is shared between all sessions", warnings(memory={"semantic": shared}))
+        self.assertNotIn("is shared", warnings(memory={"semantic": semantic}))
         self.assertIn("episodic is shared between all sessions", warnings(memory={"episodic": {"scope": "agent"}}))
         self.assertNotIn("is shared", warnings(memory={"semantic": {**semantic, "scope": "session"}, "episodic": {}}))
 

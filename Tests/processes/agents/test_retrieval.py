@@ -72,9 +72,8 @@ class Conversations(MemoryCase):
         self.assertIn("Ferry tickets", self.recalled(agent, PASTED + "Tell me where ferry tickets are sold."))
 
     def test_semantic_memory_finds_a_question_below_a_long_text(self) -> None:
-        agent = self.agent(
-            self.chat, memory={"semantic": {"embeddings": self.embeddings(), "similarity_threshold": 0.6}}
-        )
+        semantic = {"embeddings": self.embeddings(), "similarity_threshold": 0.6, "scope": "agent"}
+        agent = self.agent(self.chat, memory={"semantic": semantic})
         self.ask(agent, "my parrot is called Kiwi")
         self.ask(agent, PASTED + "What is my parrot called?")
         self.assertIn("Kiwi", self.chat.requests[-1].recalled)

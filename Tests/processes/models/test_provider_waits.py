@@ -164,7 +164,7 @@ class Waiting(ProviderCase):
 
         server = self.webhook(*[[Status(429)]] * 5, vectors)
         embeddings = {"provider": "openai_compat", "endpoint": f"{server.url}/v1", "model": "e"}
-        run = self.ask(self.agent(self.model(echo), memory={"semantic": {"embeddings": embeddings}}))
+        run = self.ask(self.agent(self.model(echo), memory={"semantic": {"embeddings": embeddings}}), session="s")
         self.assertEqual([step["error"] for step in run["steps"] if step["error"]], [])
         self.assertGreater(len(server.requests), 5)
 

@@ -414,7 +414,8 @@ class RepeatedCalls(ContextCase):
 class RecalledMemory(ContextCase):
     def remembering(self, system="Be brief."):
         self.ingest(pipeline := self.pipeline(), "frogs.md", "frogs eat flies")
-        memory = {"episodic": {}, "semantic": {"embeddings": self.embeddings(), "similarity_threshold": 0.1}}
+        semantic = {"embeddings": self.embeddings(), "similarity_threshold": 0.1, "scope": "agent"}
+        memory = {"episodic": {}, "semantic": semantic}
         return self.talk(
             "yaml", ["Noted."], prompts={"system": system}, memory=memory, knowledge={"pipeline": pipeline}
         )

@@ -139,7 +139,10 @@ class MemoryCase(AgentCase):
         agent = self.agent(model, memory={"semantic": semantic})
         self.ask(agent, "my frogs are green", session="first")
         self.ask(agent, "are my frogs green", session="second")
-        self.assertEqual(model.requests[1].recalled, "From earlier conversations:\n- User: my frogs are green")
+        self.assertEqual(model.requests[1].recalled, "")
+        self.agent(model, name=agent, memory={"semantic": {**semantic, "scope": "agent"}})
+        self.ask(agent, "are my frogs green", session="third")
+        self.assertIn("\n- User: my frogs are green", model.requests[2].recalled)
         ann, bob = f"ann{next(NUMBERS)}", f"bob{next(NUMBERS)}"
         for user in (ann, bob):
             self.ask(agent, f"green frogs of {user}", user=user)

@@ -66,7 +66,7 @@ struct AgentMemory: Sendable {
                 // With the conversation as context, it would find only what the model sees anyway.
                 let found =
                     try await self.environment.memory().collection(semantic, of: run.agent).search(
-                        SearchQuery.all(for: message, after: []), among: semantic.scope(of: run).recalled,
+                        SearchQuery.all(for: message, after: []), among: semantic.recalled(by: run),
                         Ranking(limit: 2 * semantic.resultsMax, threshold: semantic.threshold)) ?? []
                 var seen: Set<String> = []
                 let distinct = found.filter { seen.insert($0.content).inserted }

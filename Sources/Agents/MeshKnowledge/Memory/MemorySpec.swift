@@ -40,6 +40,13 @@ package struct MemorySpec: Sendable {
                 run.agent, isPerSession: self.isPerSession == true, session: run.session, owner: run.owner,
                 user: run.endUser)
         }
+
+        /// A run without a user recalls only its own session, unless the definition has `scope: agent`.
+        package func recalled(by run: RunContext) -> [PassageFilter] {
+            let scope = self.scope(of: run)
+            guard run.endUser == nil, self.isPerSession != false else { return scope.recalled }
+            return run.session == nil ? [] : [scope.unnamed]
+        }
     }
 
     /// The RAG pipeline that is asked before each run.
@@ -87,9 +94,7 @@ package struct MemorySpec: Sendable {
         let shared =
             "is shared between all sessions of one caller, unless their runs name a 'user'; "
             + "set 'scope: session' if they belong to different people"
-        if let semantic = self.semantic, try !(semantic.isPerSession ?? spec.has("channels")) {
-            memory?.warn("semantic", shared)
-        }
+        if self.semantic?.isPerSession == false { memory?.warn("semantic", shared) }
         if let episodic = self.episodic, !episodic.isPerSession, episodic.recalled > 0 {
             memory?.warn("episodic", shared)
         }
