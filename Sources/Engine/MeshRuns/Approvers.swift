@@ -9,7 +9,7 @@ public struct Approvers: Codable, Hashable, Sendable {
     public var names: [String]?
     /// The credential that started the run may not answer, even if it is named.
     public var excludesOwner: Bool
-    /// True if the run's end user may answer too, with a browser's token or in Slack. Otherwise nil.
+    /// True if the run's end user may answer too: in a chat, with a browser's token or in Slack. Otherwise nil.
     public private(set) var endUser: Bool?
 
     private enum CodingKeys: String, CodingKey { case names, excludesOwner, endUser }

@@ -145,7 +145,7 @@ extension A2AAgent {
         let answer = try Answer(
             message.answer(to: question), by: self.service.caller.name, comment: message.metadata["comment"]?.string)
         try await self.service.notes.leave(note: true, as: Self.noteName(of: message, to: run), for: .seconds(86_400))
-        _ = try await self.service.questions.resume(run.id, with: answer, to: question.id)
+        _ = try await self.service.questions.resume(run.id, with: answer, to: question.id, inChat: true)
     }
 
     /// Marks an answer, so that its repeat does not become a new message to the task, which is working by then.

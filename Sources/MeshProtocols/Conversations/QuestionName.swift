@@ -19,9 +19,10 @@ struct QuestionName: Equatable, Sendable {
     /// Puts the question into a chat. The last line finds it again in the next request.
     func message(asking question: JSONValue) -> String {
         let schema = question["schema"] ?? [:]
+        let isForChat = question["end_user"]?.bool == true || question["approvers"]?.array != nil
         let help =
             switch schema["type"]?.string {
-            case "boolean"?: " Answer yes or no."
+            case "boolean"?: isForChat ? " Answer yes or no." : " An approver must answer this."
             case "string"? where schema["enum"] == nil: ""
             default: schema == [:] ? "" : " The answer must match \(schema.json)."
             }
@@ -91,7 +92,7 @@ extension Questions {
     {
         if let recorded = try await self.answer(to: question), recorded == input { return false }
         _ = try await self.resume(
-            run.view.id, with: Answer(input, by: self.caller.name, comment: comment), to: question.id)
+            run.view.id, with: Answer(input, by: self.caller.name, comment: comment), to: question.id, inChat: true)
         return true
     }
 

@@ -107,7 +107,8 @@ extension Questions {
         case .refusal: _ = try await self.service.cancel(run)
         case .answer(let input):
             do {
-                _ = try await self.resume(run, with: Answer(input, by: self.caller.name), to: form.question.id)
+                _ = try await self.resume(
+                    run, with: Answer(input, by: self.caller.name), to: form.question.id, inChat: true)
             } catch let error as MeshError where [.invalidArgument, .tooLarge, .conflict].contains(error.code) {
                 // After a conflict, someone else has answered first.
                 return error.code == .conflict ? nil : error.message

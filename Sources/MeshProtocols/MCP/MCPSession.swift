@@ -154,7 +154,7 @@ struct MCPSession: Sendable {
         let service = self.service
         let run = snapshot.view
         func canAsk(_ question: Question) -> Bool {
-            self.canElicit && self.service.questions.mayAnswer(question, of: run)
+            self.canElicit && self.service.questions.mayAnswerInChat(question, of: run)
         }
         // The run may be ahead of its stream, so a client that has had no progress gets it from the start.
         let catchesUp = start.progress.token != nil && start.progress.count == 0

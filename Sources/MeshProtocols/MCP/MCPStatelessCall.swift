@@ -121,7 +121,7 @@ struct MCPStatelessCall: Sendable {
         guard !run.status.isFinal else {
             return try await self.call.tool.result(of: run, from: self.service, version: Self.version)
         }
-        let questions = run.questions.filter { self.service.questions.mayAnswer($0, of: run) }
+        let questions = run.questions.filter { self.service.questions.mayAnswerInChat($0, of: run) }
         guard !questions.isEmpty else { return MCPTool.failure(MCPCall.waiting(run), run: id) }
         guard self.canElicit else {
             throw RPCError(

@@ -212,7 +212,7 @@ class Messages(ProtocolCase):
 
     def test_a_repeated_answer_is_no_new_turn(self):
         gate, options = self.gate(), {"returnImmediately": True}
-        tool = webhook_tool(self.webhook([gate, "shipped"]), requires_approval=True)
+        tool = webhook_tool(self.webhook([gate, "shipped"]), requires_approval=True, end_user=True)
         agent = self.agent(self.model([Call("lookup", {"order": 7})], echo), tools=[tool])
         task = self.send(agent)["task"]["id"]
         for _ in "ab":

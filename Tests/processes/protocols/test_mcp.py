@@ -202,11 +202,12 @@ class OfficialClient(ProtocolCase):
 
     @each_version("http")
     async def test_a_question_for_another_caller_is_not_elicited(self, connect):
-        tool = webhook_tool(self.webhook(["shipped"]), approvers=["finance"])
-        agent, callback = self.agent(self.model([Call("lookup", {"order": 7})]), tools=[tool]), person()
-        async with connect(elicitation_callback=callback) as client:
-            self.assertIn("needs input from finance", (await client.call_tool(agent, HELLO)).content[0].text)
-        self.runs(f"agent={agent}&status=input_required", 1)
+        for rule, text in ({"approvers": ["finance"]}, "needs input from finance"), ({}, "needs input: Approve"):
+            tool = webhook_tool(self.webhook(["shipped"]), requires_approval=True, **rule)
+            agent, callback = self.agent(self.model([Call("lookup", {"order": 7})]), tools=[tool]), person()
+            async with connect(elicitation_callback=callback) as client:
+                self.assertIn(text, (await client.call_tool(agent, HELLO)).content[0].text)
+            self.runs(f"agent={agent}&status=input_required", 1)
 
     @each_version("http")
     async def test_choices_are_selects(self, connect):

@@ -14,7 +14,7 @@ from meshnode import AgentMesh, Context
 mesh = AgentMesh()
 
 async def refund(order: int, ctx: Context) -> str:
-    return f"refunded {order}" if await ctx.ask_human(f"Refund {order}?", bool) else "declined"
+    return f"refunded {order}" if await ctx.ask_human(f"Refund {order}?", bool, end_user=True) else "declined"
 
 @mesh.agent
 async def desk(text: str, ctx: Context) -> str:

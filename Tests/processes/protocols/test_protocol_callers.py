@@ -1,5 +1,6 @@
-"""What A2A and MCP show to, and take from, different callers."""
+"""What the chat protocols show to, and take from, different callers."""
 
+import json
 import unittest
 
 from access_support import AccessCase
@@ -36,7 +37,7 @@ class Callers(AccessCase):
         for key, status in (owner, 200), (other, 404):
             self.fetch(key, "POST", "/mcp", rpc("ping"), status, headers=session)
 
-        tool = webhook_tool(self.webhook(["shipped"]), requires_approval=True)
+        tool = webhook_tool(self.webhook(["shipped"]), requires_approval=True, end_user=True)
         agent = self.agent(self.model([Call("lookup", {"order": 7})], echo), tools=[tool])
         headers = {"MCP-Protocol-Version": "2026-07-28", "Mcp-Method": "tools/call", "Mcp-Name": agent}
         params = {"name": agent, "arguments": {"input": "hello"}, "_meta": META}
@@ -46,6 +47,42 @@ class Callers(AccessCase):
         self.fetch(other, "POST", "/mcp", again, 400, headers=headers)
         result = self.fetch(owner, "POST", "/mcp", again, headers=headers).json["result"]
         self.assertEqual(result["content"][0]["text"], "re: shipped")
+
+    # Each of these starts a run, says yes to its question, and returns the response to that.
+
+    def yes_by_openai(self, key, agent):
+        body = {"model": agent, "messages": [{"role": "user", "content": "hello"}]}
+        asked = self.fetch(key, "POST", "/v1/chat/completions", body).json["choices"][0]["message"]["content"]
+        body["messages"] += [{"role": "assistant", "content": asked}, {"role": "user", "content": "yes"}]
+        return self.fetch(key, "POST", "/v1/chat/completions", body, None)
+
+    def yes_by_agui(self, key, agent):
+        body = {"threadId": "t", "runId": "1", "messages": [{"id": "m", "role": "user", "content": "hello"}]}
+        lines = self.fetch(key, "POST", f"/agui/{agent}", body).body.splitlines()
+        end = json.loads([line for line in lines if line.startswith(b"data: ")][-1][6:])
+        answer = {"interruptId": end["outcome"]["interrupts"][0]["id"], "status": "resolved", "payload": True}
+        return self.fetch(key, "POST", f"/agui/{agent}", {**body, "runId": "2", "resume": [answer]}, None)
+
+    def yes_by_a2a(self, key, agent):
+        path = f"/a2a/{agent}/message:send"
+        message = {"messageId": "1", "role": "ROLE_USER", "parts": [{"text": "hello"}]}
+        task = self.fetch(key, "POST", path, {"message": message}).json["task"]["id"]
+        message |= {"messageId": "2", "taskId": task, "parts": [{"text": "yes"}]}
+        return self.fetch(key, "POST", path, {"message": message}, None)
+
+    def test_a_chat_approves_only_for_the_end_user_or_as_a_named_approver(self):
+        key = self.key()
+        for say_yes in self.yes_by_openai, self.yes_by_agui, self.yes_by_a2a:
+            for rule in {}, {"end_user": True}, {"approvers": [self.name_of(key)]}:
+                with self.subTest(protocol=say_yes.__name__, rule=rule):
+                    hook = self.webhook(["shipped"])
+                    tool = webhook_tool(hook, requires_approval=True, **rule)
+                    agent = self.agent(self.model([Call("lookup", {"order": 7})], echo), tools=[tool])
+                    self.assertEqual((say_yes(key, agent).status, len(hook.requests)), (200, 1) if rule else (403, 0))
+                    if not rule:
+                        (run,) = self.runs(f"agent={agent}&status=input_required", 1)
+                        self.fetch(key, "POST", f"/v1/runs/{run}/resume", {"input": True})
+                        self.assertEqual(self.wait_run(run)["output"], "re: shipped")
 
 
 if __name__ == "__main__":

@@ -127,6 +127,7 @@ class ChatCase(AgentCase):
         self.client = self.client_of()
 
     def approving(self, *replies, **tool):
-        """An agent whose first call needs an approval, its model, and the tool's server."""
+        """An agent whose first call needs the user's approval, its model, and the tool's server."""
         model, hook = self.model(["Looking.", Call("lookup", {"order": 7})], *replies, echo), self.webhook(["shipped"])
-        return self.agent(model, tools=[webhook_tool(hook, requires_approval=True, **tool)]), model, hook
+        rule = tool or {"end_user": True}
+        return self.agent(model, tools=[webhook_tool(hook, requires_approval=True, **rule)]), model, hook

@@ -118,12 +118,12 @@ class ProtocolCase(AgentCase):
         cls.mesh.wait_settled()
 
     def approving_agent(self, **spec):
-        """Asks for approval of a tool call, and then repeats the tool's result."""
+        """Asks the user for approval of a tool call, and then repeats the tool's result."""
 
         def reply(request):
             return echo(request) if request.body["messages"][-1]["role"] == "tool" else [Call("lookup", {"order": 7})]
 
-        tool = webhook_tool(self.webhook(["shipped"]), requires_approval=True)
+        tool = webhook_tool(self.webhook(["shipped"]), requires_approval=True, end_user=True)
         return self.agent(self.model(reply), tools=[tool], **spec)
 
     def post(self, path, body, headers=None, node=None):

@@ -68,6 +68,19 @@ extension Questions {
         return AccessError(.forbidden, "\(name) may not answer question \(question.id)", hint: allowed ?? "")
     }
 
+    /// An application passes on its users' messages under its own key, so owning the run gives them no right to approve.
+    /// A question that names approvers is left to `refusal(toAnswer:)`.
+    static func refusal(inChatOf question: Question, answer: JSONValue?) -> AccessError? {
+        let schemas: [JSONValue] = [question.schema] + (question.schema["anyOf"]?.array ?? [])
+        let asksYesOrNo = schemas.contains { $0["type"]?.string == "boolean" }
+        // Such a question may have no schema, as an interrupt of LangGraph does.
+        let getsYesOrNo = question.schema["type"] == nil && answer?.bool != nil
+        guard asksYesOrNo || getsYesOrNo, question.isForEndUser != true, question.approvers == nil else { return nil }
+        return AccessError(
+            .forbidden, "question \(question.id) is an approval, and is not for the end user",
+            hint: "an approver answers it with 'meshnode runs resume'; to let a chat answer it, set end_user")
+    }
+
     /// A fork executes again what an answer has allowed once, and a settlement decides in place of an answer. So both
     /// take the right to give that answer.
     func checkMayAnswer(for steps: [RunHistory.Step], in run: RunHistory, _ use: Retries.AnswerUse) async throws {
@@ -144,9 +157,10 @@ extension Questions {
         self.refusal(toAnswer: question, owner: run.owner, tags: run.tags, isOutsider: false) == nil
     }
 
-    /// Whether the question's approvers admit the caller, which can see the run.
-    package func mayAnswer(_ question: Question, of run: RunView) -> Bool {
+    /// Whether the caller, which can see the run, may answer the question in a chat.
+    package func mayAnswerInChat(_ question: Question, of run: RunView) -> Bool {
         self.refusal(toAnswer: question, owner: run.owner, tags: nil, isOutsider: false) == nil
+            && Self.refusal(inChatOf: question, answer: nil) == nil
     }
 
     /// What these callers, which are one person, see of a run together.

@@ -15,11 +15,15 @@ package struct Questions: CallerService {
 
     /// Answers a question of a run or of one of its descendants, and returns the run. The first valid answer holds.
     ///
-    /// - Parameter questionID: may be nil while only one question is open.
-    package func resume(_ id: String, with answer: Answer, to questionID: String? = nil) async throws -> RunHistory {
+    /// - Parameters:
+    ///   - questionID: may be nil while only one question is open.
+    ///   - inChat: the answer is a message of the OpenAI API, AG-UI, A2A or MCP.
+    package func resume(_ id: String, with answer: Answer, to questionID: String? = nil, inChat: Bool = false)
+        async throws -> RunHistory
+    {
         try self.caller.checkMayChange()
         let run = try await self.service.run(self.asker(of: questionID, from: id))
-        return try await self.record(answer, to: questionID, of: run, isOutsider: false)
+        return try await self.record(answer, to: questionID, of: run, isOutsider: false, inChat: inChat)
     }
 
     /// The run that an answer goes to: the one that continues `id`, unless `id` itself has had the question.
@@ -29,8 +33,8 @@ package struct Questions: CallerService {
         return try await self.actors.history(of: id, detail: .none)?.asked[question] == nil ? current : id
     }
 
-    func record(_ answer: Answer, to questionID: String?, of run: RunHistory, isOutsider: Bool) async throws
-        -> RunHistory
+    func record(_ answer: Answer, to questionID: String?, of run: RunHistory, isOutsider: Bool, inChat: Bool = false)
+        async throws -> RunHistory
     {
         func refusal(_ question: Question) -> AccessError? {
             self.refusal(toAnswer: question, owner: run.record.owner, tags: run.record.tags, isOutsider: isOutsider)
@@ -38,6 +42,7 @@ package struct Questions: CallerService {
         let own = isOutsider ? run.questions.filter { self.mayAnswerAsOutsider($0, of: run.record) } : run.questions
         let question = try Self.question(questionID, among: questionID == nil ? own : run.questions, of: run)
         if let refusal = refusal(question) { throw refusal }
+        if inChat, let denial = Self.refusal(inChatOf: question, answer: answer.input) { throw denial }
         guard own.contains(where: { $0.id == question.id }) else { throw MeshError.noRun(run.id) }
         return try await self.commit(answer, to: question, of: run)
     }

@@ -61,14 +61,17 @@ class MeshSaver(BaseCheckpointSaver[str]):
         prefix: str = "langgraph",
         serde: SerializerProtocol | None = None,
         ask: bool | None = None,
+        end_user: bool = False,
     ) -> None:
         """`mesh` says which nodes to use; by default they are found as `AgentMesh()` finds them.
 
         `ask` says whether an `interrupt` inside a run becomes a question. By default it does, unless the call names a
         thread and the calling file has a `Command(resume=...)`, `"__interrupt__"` or `.interrupts` of its own.
+        With `end_user`, the run's user may answer these questions.
         """
         super().__init__(serde=serde)
         self.ask = ask
+        self.end_user = end_user
         self._prefix = prefix + "/"
         # A client and a loop of its own, because LangGraph calls from any thread and any loop.
         self._mesh = AgentMesh()

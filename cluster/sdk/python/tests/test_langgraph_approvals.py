@@ -30,7 +30,7 @@ def refund(order: int) -> str:
 async def test_a_person_decides(mesh: AgentMesh, mode: str, answer: Any, result: str) -> None:
     request = AIMessage("", tool_calls=[{"name": "refund", "args": {"order": 7}, "id": "1"}])
     review = middleware.HumanInTheLoopMiddleware({"refund": True}, interrupt_mode=mode)
-    with MeshSaver(mesh, ask=True) as saver:
+    with MeshSaver(mesh, ask=True, end_user=mode == "batched") as saver:
         model = Model(messages=iter([request, AIMessage("done")]))
         graph = agents.create_agent(model, [refund], middleware=[review], checkpointer=saver)
 
@@ -40,7 +40,8 @@ async def test_a_person_decides(mesh: AgentMesh, mode: str, answer: Any, result:
 
         async with FakeNode(mesh):
             run = await mesh.start(job)
-            assert [each.prompt for each in (await run.wait()).questions] == ['Allow refund with {"order": 7}?']
+            (question,) = (await run.wait()).questions
+            assert (question.prompt, question.end_user) == ('Allow refund with {"order": 7}?', mode == "batched")
             is_wrapped = answer is EDIT and mode == "batched"
             await run.resume({"decisions": [answer]} if is_wrapped else answer, comment="too late")
             assert result in await run.result()

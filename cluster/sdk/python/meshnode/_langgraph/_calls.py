@@ -225,19 +225,20 @@ class GraphCall:
         self._is_interrupted = False
 
     def _question(self, interrupt: Interrupt | Breakpoint) -> Awaitable[Any]:
+        end_user = self._saver.end_user
         if isinstance(interrupt, Breakpoint):
-            return self._context.ask_human(interrupt.value, bool)
+            return self._context.ask_human(interrupt.value, bool, end_user=end_user)
         value = to_jsonable_python(interrupt.value, fallback=str)
         schema = getattr(interrupt, "response_schema", None) or {}
         # A journal may name no asker, and a replay must repeat its questions word for word.
         is_noted = self._notes and any(id == interrupt.id for _, id in self._notes.topics["asker"].values())
         if is_noted and (approval := approval_in(value, schema)):
-            respond = approval.response
+            respond, rule = approval.response, self._context._approvers(None, False, end_user)
             return self._context._ask(
-                approval.prompt, approval.schema, None, {}, lambda answer: respond(answer.value, answer.comment)
+                approval.prompt, approval.schema, None, rule, lambda answer: respond(answer.value, answer.comment)
             )
         prompt = value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
-        return self._context.ask_human(prompt, schema)
+        return self._context.ask_human(prompt, schema, end_user=end_user)
 
     def _report_guess(self) -> None:
         if self._has_guessed:

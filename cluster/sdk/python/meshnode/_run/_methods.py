@@ -235,7 +235,7 @@ class Methods(ChildMethods, ActorMethods, Steps):
         """Waits for a person's answer. `schema` is a type or a JSON Schema. Raises `QuestionExpired` at the timeout.
 
         Only callers whose names match one of `approvers`, such as "ops-*", may answer. With `exclude_owner`, the caller
-        that started the run may not. With `end_user`, the run's user may answer too, in a web page or in Slack.
+        that started the run may not. With `end_user`, the run's user may answer too, in a chat or in Slack.
         """
         rule = self._approvers(approvers, exclude_owner, end_user)
         return self._watch("ask_human", self._ask(prompt, schema, timeout, rule, lambda answer: answer.value))
