@@ -38,6 +38,7 @@ class CheckGPUs(unittest.TestCase):
             **{name: value for name, value in os.environ.items() if name != "CUDA_VISIBLE_DEVICES"},
             "PATH": os.pathsep.join([str(self.folder), *directories]),
             "LD_LIBRARY_PATH": f"{self.folder}:{os.environ.get('LD_LIBRARY_PATH', '')}".rstrip(":"),
+            "MESHNODE_INHERIT": "FAKE_*",
             "FAKE_NVML": str(self.folder / "driver"),
             "FAKE_SMI": str(self.folder / "smi"),
             "FAKE_CUDA": self.enterContext(tempfile.TemporaryDirectory()),

@@ -25,7 +25,7 @@ def main() -> None:
     if not has_nvidia and not has_llama:
         raise Failure("llama-server is not in PATH; install a build of llama.cpp for your GPU")
     # The temporary nodes must not take the settings of a real one, such as the mesh to join.
-    for name in [name for name in os.environ if name.startswith("MESHNODE_")]:
+    for name in [name for name in os.environ if name.startswith("MESHNODE_") and name != "MESHNODE_INHERIT"]:
         del os.environ[name]
     print("meshnode", subprocess.run([binary, "--version"], capture_output=True, text=True, timeout=60).stdout.strip())
     if has_nvidia:

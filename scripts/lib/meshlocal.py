@@ -114,10 +114,13 @@ class Node:
         if "--http" not in flags:
             flags += ["--http", "none"]
         command = [*prefix, self.mesh.binary, "start", "--data", str(self.data), "--name", self.name, *flags]
+        # The node's programs get its own variables too, unless those set the list themselves.
+        inherited = ",".join([os.environ.get("MESHNODE_INHERIT", ""), *self.environment])
+        own = {"no_proxy": "*", MARK: str(self.mesh.folder), "MESHNODE_INHERIT": inherited, **self.environment}
         with open(self.output, "wb") as output, open(self.log, "wb") as log:
             self.process = subprocess.Popen(
                 command, stdin=subprocess.DEVNULL, stdout=output, stderr=log, cwd=self.mesh.workdir,
-                env={**os.environ, "no_proxy": "*", MARK: str(self.mesh.folder), **self.environment})
+                env={**os.environ, **own})
         if wait:
             self.wait_ready(seconds)
         return self

@@ -31,6 +31,7 @@ package struct ListerProcess: Sendable {
         // LLAMA_ARG_RPC would add the devices of other machines, and a wrong LLAMA_ARG_DEVICE would end the lister.
         let environment = ProcessInfo.processInfo.environment
             .filter { !$0.key.hasPrefix("MESHNODE_") && !$0.key.hasPrefix("LLAMA_ARG_") }
+            .filter { Inheritance.ofEngines.includes($0.key) }
         do {
             self.id = try spawn(
                 ["meshnode", "read-gpus", "--lister=" + program], environment.map { "\($0.key)=\($0.value)" },

@@ -231,6 +231,7 @@ struct Installation: Sendable {
         for name in ["TMPDIR", "PIP_CACHE_DIR", "UV_CACHE_DIR", "npm_config_cache"] { variables[name] = self.temporary }
         variables["UV_PYTHON_INSTALL_DIR"] = self.root + "/python"
         variables["PATH"] = Self.searchPath([])
+        variables[Inheritance.variable] = Inheritance.ofInstallers.text
         let exec = ActorDefinition.Exec(
             command: command, environment: variables.map { Label($0, $1) }, directory: directory)
         let outcome = try await withThrowingTaskGroup(of: ProgramRun.Outcome.self) { group in

@@ -1,5 +1,7 @@
 internal import FoundationEssentials
+internal import MeshAPI
 internal import MeshDaemon
+internal import MeshMembership
 internal import MeshPlacement
 internal import MeshWorkers
 internal import MeshWorkspaces
@@ -66,7 +68,8 @@ struct LocalGit {
     /// Only git can tell, since its settings may include further files under conditions.
     private static func excludesFile(in directory: String) async -> String {
         let query = ActorDefinition.Exec(
-            command: ["git", "config", "--path", "--get", "core.excludesFile"], directory: directory)
+            command: ["git", "config", "--path", "--get", "core.excludesFile"],
+            environment: [Label(Inheritance.variable, "*")], directory: directory)
         if case .succeeded(let output) = await ProgramRun.run(query, input: [], outputBytesMax: 4_096, guardian: nil) {
             let path = String(decoding: output.prefix { $0 != 0x0A }, as: UTF8.self)
             return path.hasPrefix("/") ? path : directory + path

@@ -217,17 +217,18 @@ struct ExecHandlersTests {
         #expect(try JSONDecoder().decode(String.self, from: Data(reply?.utf8 ?? "".utf8)).count == 400_000)
     }
 
-    @Test("the environment is the daemon's, with what the definition adds, without the daemon's secrets")
+    @Test("the environment has the machine's settings and what the definition adds, and no other variable")
     func environment() async {
         // In a process of its own: the environment belongs to all threads, and changing it is safe for none of them.
         await #expect(processExitsWith: .success) {
             unsafe setenv("MESHNODE_TOKEN", "mesh1.secret", 1)
+            unsafe setenv("DATABASE_URL", "postgres://shop", 1)
             let tests = ExecHandlersTests()
             let program = tests.python(
                 """
                 for line in sys.stdin:
                     e = os.environ
-                    print(json.dumps({"id": json.loads(line)["id"], "reply": [e.get("COLOUR"), e.get("MESHNODE_TOKEN"), "PATH" in e, os.getcwd()]}))
+                    print(json.dumps({"id": json.loads(line)["id"], "reply": [e.get("COLOUR"), e.get("MESHNODE_TOKEN") or e.get("DATABASE_URL"), "PATH" in e, os.getcwd()]}))
                 """)
             let reply = try await tests.converse(
                 program, environment: [Label("COLOUR", "red")], directory: "/usr", ["1"])

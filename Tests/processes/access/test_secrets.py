@@ -27,6 +27,9 @@ SECRETS = {
 }
 KEY = SECRETS["OTHER_MODEL_KEY"]
 PLAIN = {"REGION": "eu-central-1", "PLACEHOLDER": "not-needed"}
+SETTINGS = {"REGION": PLAIN["REGION"], "SSL_CERT_DIR": "/etc/ssl/certs"}
+# No definition names these, so the node would not redact them.
+FOREIGN = {"AWS_SECRET_ACCESS_KEY": "made-up-0123456789", "DATABASE_URL": "postgres://db.invalid/shop"}
 PRINT_ALL = "import json, os; print(json.dumps(dict(os.environ)))"
 MCP_SERVER = """
 import json, os, sys
@@ -68,7 +71,8 @@ class Secrets(AgentCase):
         cls.addClassCleanup(cls.collector.close)
         cls.addClassCleanup(cls.mesh.close)
         capture = {"OTEL_INSTRUMENTATION_GENAI_CAPTURE_MESSAGE_CONTENT": "true"}
-        cls.node = cls.mesh.create("alpha", environment={**SECRETS, **PLAIN, **cls.collector.environment, **capture})
+        variables = {**SECRETS, **PLAIN, **SETTINGS, **FOREIGN, "MESHNODE_INHERIT": "REGION, OTHER_HOOK"}
+        cls.node = cls.mesh.create("alpha", environment={**variables, **cls.collector.environment, **capture})
         cls.nodes = [cls.node]
         cls.mesh.wait_replicas()
         cls.file = cls.mesh.folder / "key"
@@ -109,16 +113,15 @@ class Secrets(AgentCase):
         self.shown = json.dumps([run, events, [request.body for request in model.requests]])
         return model.requests[1].contents("tool")[0]
 
-    def test_a_program_inherits_all_but_the_secrets_of_other_definitions(self) -> None:
+    def test_a_program_inherits_only_settings_and_what_is_listed(self) -> None:
         server = {**program(MCP_SERVER), "name": "server", "type": "mcp_stdio"}
         for tool in program(PRINT_ALL), server:
             with self.subTest(tool["type"]):
-                variables = json.loads(self.use(tool))
-                self.assertEqual((variables.keys() & SECRETS.keys(), variables["REGION"]), (set(), PLAIN["REGION"]))
-                own = json.loads(self.use(tool, primary={"api_key_env": "OTHER_MODEL_KEY"}))
-                self.assertEqual({name: own[name] for name in own.keys() & SECRETS}, {"OTHER_MODEL_KEY": "[redacted]"})
+                names = {*SECRETS, *PLAIN, *SETTINGS, *FOREIGN, "PATH"}
+                variables = json.loads(self.use(tool, primary={"api_key_env": "OTHER_MODEL_KEY"}))
+                self.assertEqual(variables.keys() & names, {*SETTINGS, "PATH"})
                 chosen = json.loads(self.use({**tool, "inherit": ["OTHER_H*"]}))
-                self.assertEqual(chosen.keys() & {*SECRETS, *PLAIN, "PATH"}, {"OTHER_HOOK", "OTHER_HEADER", "PATH"})
+                self.assertEqual(chosen.keys() & names, {"OTHER_HOOK", "OTHER_HEADER", "SSL_CERT_DIR", "PATH"})
         self.assertIn("list that in the tool's 'inherit'", self.use(program("import os; os.environ['OTHER_HOOK']")))
         invalid = self.definition("a", self.model(), tools=[program("", inherit=["A=b"])])
         self.refuse(self.node.command("apply", "-f", "-", input=invalid), 1, "must list names of variables")
@@ -246,6 +249,12 @@ class Secrets(AgentCase):
         self.assertEqual((variables["OTHER_MODEL_KEY"], "REGION" in variables), ("[redacted]", False))
         self.node.wait_until("the line is logged", lambda: "the key is [redacted]" in self.node.tail(1000))
         self.assertNotIn("zk-", self.node.tail(1000))
+
+    def test_an_actor_without_a_list_gets_only_settings(self) -> None:
+        text = actor_yaml("plain", [sys.executable, "-Sc", ACTOR])
+        self.succeed(self.node.command("apply", "-f", "-", input=text))
+        variables = json.loads(self.succeed(self.node.command("call", "/plain/a", "--data", "{}")).stdout)
+        self.assertEqual(variables.keys() & {*SETTINGS, *FOREIGN, "OTHER_MODEL_KEY"}, set(SETTINGS))
 
 
 class PushCredentials(ProtocolCase):

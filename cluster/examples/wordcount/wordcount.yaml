@@ -5,5 +5,5 @@ metadata: {name: wordcount}
 spec:
   path: /text/wordcount/{key}
   handler:
-    exec: {command: [python3, wordcount.py], timeout: 30s}
+    exec: {command: [python3, wordcount.py], timeout: 30s, inherit: [WORDCOUNT_JOURNAL]}
   mailbox: {limit: 10000}

@@ -82,7 +82,7 @@ package struct KeptParts {
                 return "the admin's tool '\(tool)' without the spec.guardrails.\(side) that it has"
             }
         }
-        // A program inherits the variables that its definition names anywhere.
+        // A program may inherit the variables that its definition names anywhere.
         let models = [Self.classes[0], Self.classes[2], Self.rerankers].flatMap { Self.parts(of: $0, in: document) }
         guard kept.contains(where: TeamFields.isUnconfined) || models.contains(where: { $0["token"] != nil })
         else { return nil }

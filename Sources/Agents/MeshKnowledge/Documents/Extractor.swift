@@ -101,7 +101,7 @@ public struct Extractor: Sendable {
         -> ProgramRun.Outcome
     {
         // The document comes from a user.
-        let inherited = Label(Inheritance.variable, Inheritance(allBut: Secrets.variables).text)
+        let inherited = Label(Inheritance.variable, Inheritance.standard.excluding(Secrets.variables).text)
         // If the node's own limit is lower, `ulimit` fails and that one stays.
         let shell = ["/bin/sh", "-c", "ulimit -c 0; ulimit -S -d \(memory >> 10) 2>&-; exec \"$@\"", "sh"]
         return await ProgramRun.run(

@@ -11,7 +11,7 @@ package struct ToolProgram: Sendable {
 
     private enum Choice {
         case listed(Inheritance)
-        /// All but the secrets of other definitions. These are the variables that the tool's own definition names.
+        /// The standard ones, without the secrets of other definitions. These are the variables that its own names.
         case standard(own: Set<String>)
     }
 
@@ -91,7 +91,7 @@ package struct ToolProgram: Sendable {
         switch self.choice {
         case .listed(let inheritance): inheritance
         case .standard(let own):
-            Inheritance(allBut: Secrets.variables.subtracting(own).filter { Secrets.environment[$0] != nil })
+            Inheritance.standard.excluding(Secrets.variables.subtracting(own).filter { Secrets.environment[$0] != nil })
         }
     }
 }

@@ -143,8 +143,11 @@ struct ReplicaRunner: Sendable {
         -> ActorDefinition.Exec
     {
         // Python holds back what it prints to a pipe. The SDKs mark their log lines as `OutputLine` describes.
-        let output = self.deployment.model == nil ? ["PYTHONUNBUFFERED": "1", "MESHNODE_WORKER_LOG": "marked"] : [:]
-        let variables = output.merging(defaults) { $1 }.merging(self.deployment.environment) { $1 }.merging(forced) {
+        let base: [String: String] =
+            self.deployment.model == nil
+            ? ["PYTHONUNBUFFERED": "1", "MESHNODE_WORKER_LOG": "marked"]
+            : [Inheritance.variable: Inheritance.ofEngines.text]
+        let variables = base.merging(defaults) { $1 }.merging(self.deployment.environment) { $1 }.merging(forced) {
             $1
         }
         return ActorDefinition.Exec(
