@@ -80,6 +80,8 @@ async def act(steps: list[dict[str, Any]], ctx: Context) -> Any:
         elif "chat" in step:
             own = {"tools": [Account.at(step["user"]).debit]} if "user" in step else {"tools_of": step["chat"]}
             result = await ctx.chat(step["chat"], "Pay.", **own)
+        elif "owner" in step:
+            result = ctx.owner
         elif "returns" in step:
             result = "y" * step["returns"]
         elif "continues" in step:

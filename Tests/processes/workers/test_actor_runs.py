@@ -228,6 +228,17 @@ class Links(Bank, EvalCase):
         self.assertEqual(self.heard(2)[1], 99)
         self.assertEqual(self.fetch(key, "GET", f"/v1/runs/{run}").json["owner"], self.name_of(key))
 
+    def test_a_started_run_and_its_children_do_not_stand_for_the_workers_key(self) -> None:
+        self.attach(self.key("worker"), WORKER, PREFIX="keyed")
+        self.path = f"/keyedaccounts/{self.name}"
+        tool = {"type": "actor", "path": "/accounts/{owner}", "methods": ["read"]}
+        child = self.agent(self.model(calling(Call("read", {}))), tools=[tool])
+        run = self.invoke("begin", agent=self.flow([{"agent": child}]), input="hi", listens=False)
+        self.runs(f"actor={self.path}", 1)
+        self.assertIn("{owner} in /accounts/{owner} has no value", self.wait_run(run)["output"])
+        self.invoke("begin", agent="act", input=[{"owner": True}])
+        self.assertEqual(self.heard(1), [f"actor:{self.path}"])
+
     def test_a_started_run_counts_against_the_budget_of_the_workers_key(self) -> None:
         self.attach(self.key("worker", tokens_per_day=20), WORKER, PREFIX="poor")
         self.path, agent = f"/pooraccounts/{self.name}", self.agent(self.model(["hi"]))

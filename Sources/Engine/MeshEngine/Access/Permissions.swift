@@ -82,6 +82,7 @@ package struct Permissions: CallerService {
         tags.userTokensPerDay = self.caller.userTokensPerDay
         tags.payer = start.payer
         tags.starter = start.starter
+        if let actor = start.actor, self.service.namespaces.mesh.supports(.currentFormats) { tags.actor = actor }
         tags.namespace = self.caller.namespace ?? agent.contract.namespace
         tags.reach = definition?.team ?? self.caller.namespace
         if agent.isGuarded { tags.isGuarded = true }

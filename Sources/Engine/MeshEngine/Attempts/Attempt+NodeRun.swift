@@ -9,6 +9,7 @@ internal import Synchronization
 extension Attempt: NodeRun {
     package var isChild: Bool { self.record.parent != nil && !self.isEvaluated }
     package var owner: String? { self.record.owner }
+    package var isStartedByActor: Bool { self.record.tags?.actor != nil }
     package var user: String? { self.record.tags?.user }
     package var isTrial: Bool { self.record.isTrial }
 

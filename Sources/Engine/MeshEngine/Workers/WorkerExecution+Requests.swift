@@ -127,6 +127,7 @@ extension NodeFrame.Run {
     mutating func describe(_ record: RunRecord, isChanged: Bool) {
         self.session = record.session
         self.owner = record.owner
+        self.actor = record.tags?.actor
         self.parent = record.parent?.run
         self.labels = record.tags?.labels
         self.user = record.tags?.user

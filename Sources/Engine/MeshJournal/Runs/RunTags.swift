@@ -36,6 +36,8 @@ package struct RunTags: Codable, Equatable, Sendable {
     package var callers: [SessionTrace]?
     /// `RunStart.base`. Children do not inherit this.
     package var base: String?
+    /// The actor that has started the run or its root. The owner is then a worker's key, which stands for no caller.
+    package var actor: String?
 
     package init(
         labels: [String: String]? = nil, priority: Int? = nil, user: String? = nil, userTokensPerDay: Int? = nil,
@@ -67,7 +69,7 @@ package struct RunTags: Codable, Equatable, Sendable {
         case labels, priority, user, userTokensPerDay, payer, firstPayer, namespace, reach, evaluation, failsFast,
             isSuspect,
             isGuarded, guardedBy, uninvited, callers
-        case base, starter
+        case base, starter, actor
     }
 
     /// Nil if the call has none.

@@ -22,6 +22,8 @@ package enum NodeFrame: Sendable {
         package var ephemeral = false
         @Nullable package var session: String?
         @Nullable package var owner: String?
+        /// The actor that has started the run or its root.
+        package var actor: String?
         @Nullable package var parent: String?
         @Nullable package var traceparent: String?
         package var labels: [String: String]?
@@ -50,7 +52,7 @@ package enum NodeFrame: Sendable {
 
         private enum CodingKeys: String, CodingKey {
             case agent, run, attempt, input, context, ephemeral, session, owner, parent, traceparent, labels, user
-            case files, workspace, changed, undo, earlier, retries, order, diagnostics, conversation, grant
+            case files, workspace, changed, undo, earlier, retries, order, diagnostics, conversation, grant, actor
             case derivesKeys = "derives_keys"
         }
 

@@ -4,8 +4,11 @@ public import MeshRuns
 // What a run knows of its caller and its session.
 extension RunContext {
     /// The name of the API key that started the run or its root, or `jwt:` and a JWT's subject. Nil for the admin token,
-    /// and in one process.
-    public var owner: String? { self.worker?.start.owner }
+    /// and in one process. If an actor started the run, it is `actor:` and the actor's path.
+    public var owner: String? {
+        guard let actor = self.worker?.start.actor else { return self.worker?.start.owner }
+        return "actor:" + actor
+    }
 
     /// The files that Python agents have below `/state`.
     public var state: StateFiles { StateFiles(run: self.worker) }

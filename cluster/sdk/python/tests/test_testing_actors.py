@@ -307,3 +307,29 @@ async def test_a_call_for_a_step_that_a_replay_skips_is_no_warning(caplog: pytes
     assert len(trials) > 2
     assert [trial.output for trial in trials] == [1] * len(trials)
     assert "never sent" not in caplog.text
+
+
+async def test_the_owner_of_a_run_that_an_actor_starts_is_that_actor() -> None:
+    own = Mesh()
+
+    @own.agent
+    async def whose(ctx: Context) -> str | None:
+        return ctx.owner
+
+    @own.actor("/inboxes/{user}")
+    class Inbox(Actor[Notes]):
+        @method
+        async def write(self) -> None:
+            self.ctx.start(whose, on_reply=self.me.heard())
+
+        async def heard(self) -> None:
+            self.state.notes.append(self.ctx.reply)
+
+        @method
+        async def read(self) -> list[Any]:
+            return self.state.notes
+
+    async with FakeNode(own) as node:
+        await own.ask(Inbox.at("ann").write())
+        await node.settle()
+        assert await own.ask(Inbox.at("ann").read()) == ["actor:/inboxes/ann"]

@@ -31,8 +31,8 @@ class CurrentRun:
         self._identity = RunIdentity(execution)
         self.attempt: int = frame.get("attempt", 1)
         self.session: str | None = frame.get("session")
-        self.owner: str | None = frame.get("owner")
-        """The API key or JWT subject that started the run. Two owners may have sessions of the same name."""
+        self.owner: str | None = f"actor:{frame['actor']}" if "actor" in frame else frame.get("owner")
+        """The API key, JWT subject or `actor:PATH` that started the run. Two owners may use one session name."""
         self.user: str | None = frame.get("user")
         """The end user for whom the caller started the run."""
         self.labels: dict[str, str] = frame.get("labels") or {}

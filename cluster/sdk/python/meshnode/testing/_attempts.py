@@ -43,6 +43,11 @@ class FakeAttempt:
         run.peer, run.execution, run.active_at = peer, peer.add(self), time.monotonic()
         names = ("session", "context", "labels", "user")
         given = {name: run.request[name] for name in names if run.request.get(name) is not None}
+        root = run
+        while root.parent is not None:
+            root = root.parent
+        if "actor" in root.request:
+            given["actor"] = root.request["actor"]
         given["conversation"] = given["derives_keys"] = True
         given["diagnostics"], run.reports.difference = True, None
         if files := run.request.get("files"):

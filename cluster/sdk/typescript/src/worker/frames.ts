@@ -50,6 +50,7 @@ export interface RunFrame extends Frame {
   attempt: number;
   session?: string | null;
   owner?: string | null;
+  actor?: string;
   parent?: string | null;
   user?: string;
   labels?: Record<string, string>;
