@@ -69,7 +69,9 @@ RUN ln -s /opt/meshnode/meshnode /usr/local/bin/meshnode \
 ENV USER=meshnode HOME=/home/meshnode
 ENV MESHNODE_DATA=/data
 # A published port cannot reach the container's loopback. Requests need the admin token.
+# Whoever publishes the port decides who reaches it. With MESHNODE_TLS_CERT, it serves only HTTPS.
 ENV MESHNODE_HTTP=0.0.0.0:7950
+ENV MESHNODE_PLAIN_HTTP=true
 USER 7946:7946
 VOLUME /data
 EXPOSE 7946/tcp 7946/udp 7950/tcp

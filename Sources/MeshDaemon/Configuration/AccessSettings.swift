@@ -6,6 +6,7 @@ internal import MeshGateway
 public struct AccessSettings: Sendable {
     public var tlsCertificate: String?
     public var tlsKey: String?
+    var allowsPlainHTTP = false
     /// These are in lower case, and have no path.
     public var publicURL: String?
     public var corsOrigins: [String] = []

@@ -21,5 +21,6 @@ extension Setting {
         "jwt-role-claim": "roles", "jwt-role": "staff=invoker", "jwt-namespace-claim": "groups",
         "jwt-namespace": "sales-team=sales", "jwt-subject-claim": "email", "oidc-client-id": "meshnode",
         "oidc-scope": "'openid profile groups'", "oidc-parameter": "access_type=offline", "oidc-token": "access",
+        "plain-http": "true",
     ]
 }

@@ -57,6 +57,10 @@ public struct Setting: Sendable {
             \.access.tlsCertificate
         ) { $0 },
         .optional("tls-key", "FILE", "PEM private key of --tls-cert.", \.access.tlsKey) { $0 },
+        .value(
+            "plain-http", "true|false",
+            "Let --http serve without TLS beyond loopback. For a node behind a proxy, or on a trusted network.",
+            \.access.allowsPlainHTTP, parse: boolean),
         .optional(
             "public-url", "URL", "Scheme, host and port under which clients reach the HTTP API.", \.access.publicURL,
             parse: AccessSettings.origin),

@@ -78,6 +78,7 @@ package struct Daemon: Sendable {
         // A worker or a client that closes its end is an error to handle, not the end of the daemon.
         signal(SIGPIPE, SIG_IGN)
         raiseOpenFilesLimit()
+        if let refusal = await configuration.plainHTTPRefusal() { throw refusal }
         let directory = try DataDirectory(creating: configuration.data)
         // Held until the process ends, before any socket is touched.
         let lock = try directory.lock()

@@ -26,6 +26,9 @@ struct PortChecks {
         } catch {
             findings.append(Finding(.problem, "ports", bind.description, "\(error)", fix: "correct --bind or --http"))
         }
+        if let refusal = await self.configuration.plainHTTPRefusal() {
+            findings.append(Finding(.problem, "ports", "HTTP", refusal.message, fix: refusal.hint))
+        }
         for seed in self.configuration.join { findings.append(await self.tryReaching(seed)) }
         return findings
     }

@@ -12,6 +12,7 @@ struct NodeOptions: ParsableArguments {
     @Option(help: .of("http")) var http: String?
     @Option(help: .of("tls-cert")) var tlsCert: String?
     @Option(help: .of("tls-key")) var tlsKey: String?
+    @Flag(name: .customLong("plain-http"), help: .of("plain-http")) var plainHTTP = false
     @Option(name: .customLong("public-url"), help: .of("public-url")) var publicURL: String?
     @Option(help: .of("cors-origin")) var corsOrigin: [String] = []
     @Option(help: .of("jwt-issuer")) var jwtIssuer: String?
@@ -72,6 +73,7 @@ struct NodeOptions: ParsableArguments {
             "replicas": self.replicas, "memory": self.memory,
             "definitions": self.definitions, "log-format": self.logFormat, "log-level": self.logLevel,
             "token-file": self.tokenFile, "token": self.token, "no-replicas": self.noReplicas ? "true" : nil,
+            "plain-http": self.plainHTTP ? "true" : nil,
         ]
         let lists: [String: [String]] = [
             "cors-origin": self.corsOrigin, "jwt-audience": self.jwtAudience, "jwt-role-claim": self.jwtRoleClaim,

@@ -162,7 +162,7 @@ struct ConfigurationLayersTests {
     @Test("the flags of start are those of the table, each reaching its own setting")
     func flags() throws {
         for setting in Setting.all {
-            let isSwitch = setting.name == "no-replicas"
+            let isSwitch = ["no-replicas", "plain-http"].contains(setting.name)
             let options = try NodeOptions.parse(["--\(setting.name)"] + (isSwitch ? [] : ["value"]))
             #expect(options.given.filter { !$0.value.isEmpty } == [setting.name: [isSwitch ? "true" : "value"]])
         }

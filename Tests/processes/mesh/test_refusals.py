@@ -68,6 +68,14 @@ class Refusals(MeshCase):
             port = str(taken.getsockname()[1])
             self.refuse(self.refused_start("--http", f"127.0.0.1:{port}"), 1, port)
 
+    def test_plain_http_beyond_loopback_must_be_asked_for(self):
+        # The port is taken, so the node never listens on the machine's other addresses.
+        with socket.create_server(("127.0.0.1", 0)) as taken:
+            http = "--http", f"0.0.0.0:{taken.getsockname()[1]}"
+            self.refuse(self.refused_start(*http), 1, "no TLS", "--plain-http")
+            self.assertFalse((self.mesh.folder / "refused").exists())
+            self.refuse(self.refused_start(*http, "--plain-http"), 1, "the address is taken")
+
     def test_a_file_where_the_data_folder_should_be(self):
         file = self.mesh.folder / "file"
         file.write_text("")

@@ -69,7 +69,7 @@ service:
   annotations: {}
 
 tls:
-  # An existing Secret with `tls.crt` and `tls.key`. The API then serves HTTPS only.
+  # An existing Secret with `tls.crt` and `tls.key`. The API then serves HTTPS only, and otherwise plain HTTP.
   secretName: ""
 
 # Needs the Prometheus Operator.

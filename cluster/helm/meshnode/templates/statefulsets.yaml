@@ -144,6 +144,8 @@ spec:
             {{- if $tls }}
             - {name: MESHNODE_TLS_CERT, value: /etc/meshnode/tls/tls.crt}
             - {name: MESHNODE_TLS_KEY, value: /etc/meshnode/tls/tls.key}
+            {{- else }}
+            - {name: MESHNODE_PLAIN_HTTP, value: "true"}
             {{- end }}
             {{- with $.Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
