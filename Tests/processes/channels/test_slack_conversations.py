@@ -188,9 +188,9 @@ class Audience(SlackCase):
         self.assertEqual(self.slack.texts(root, 2)[1], "red")
 
     def test_senders_of_other_organizations(self) -> None:
-        self.flow([])
+        self.flow([], config={"senders": "all"})
         self.assertTrue(self.is_answered(GUEST, MENTION, SHARED_CHANNEL, user_team=OTHER_TEAM))
-        self.flow([], config={"senders": "own_organization"})
+        self.flow([])
         self.slack.members = {ANN: {}, GUEST: {"team_id": OTHER_TEAM}}
         for has_scope, user, channel, fields, expected in [
             (False, ANN, SHARED_CHANNEL, {"user_team": TEAM}, True),

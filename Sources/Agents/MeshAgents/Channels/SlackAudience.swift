@@ -11,7 +11,7 @@ struct SlackAudience: Sendable {
     }
 
     private var replies = Replies.all
-    private var isOwnOrganizationOnly = false
+    private var isOwnOrganizationOnly = true
 
     init() {}
 
@@ -23,7 +23,7 @@ struct SlackAudience: Sendable {
             try config.choice("senders", among: ["all", "own_organization"])
         }
         self.replies = replies.flatMap(Replies.init) ?? .all
-        self.isOwnOrganizationOnly = senders == "own_organization"
+        self.isOwnOrganizationOnly = senders != "all"
     }
 
     /// Whether the message may start a run or answer a question.
