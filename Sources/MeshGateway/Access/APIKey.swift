@@ -11,7 +11,8 @@ public struct APIKeyRequest: Codable, Sendable {
     private static let secondsMax = 100 * 366 * 86_400
 
     public var name: String
-    public var role: Caller.Role
+    /// Only a request with `replace` may leave it out.
+    public var role: Caller.Role?
     public var namespace: String?
     public var agents: [String]?
     public var requestsPerMinute: Int?
@@ -19,10 +20,10 @@ public struct APIKeyRequest: Codable, Sendable {
     public var tokensPerDay: Int?
     public var userTokensPerDay: Int?
     public var expiresInSeconds: Int?
-    /// Gives the key of this name a new secret and new settings. It keeps its runs and sessions.
+    /// Gives the key of this name a new secret. It keeps its runs, its sessions and the settings that are nil here.
     public var replace: Bool?
 
-    public init(name: String, role: Caller.Role) { (self.name, self.role) = (name, role) }
+    public init(name: String, role: Caller.Role?) { (self.name, self.role) = (name, role) }
 
     private enum CodingKeys: String, CodingKey, CaseIterable {
         case name, role, namespace, agents, replace
@@ -39,7 +40,7 @@ public struct APIKeyRequest: Codable, Sendable {
             if !condition { throw MeshError(.invalidArgument, message, hint: hint) }
         }
         guard let fields = (try? JSON.decode(JSONValue.self, from: body))?.object,
-            let request = try? JSON.decode(Self.self, from: body)
+            let request = try? JSON.decode(Self.self, from: body), request.role != nil || request.replace == true
         else {
             throw MeshError(
                 .invalidArgument,

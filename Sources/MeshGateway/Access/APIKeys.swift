@@ -1,6 +1,7 @@
 public import MeshAPI
 internal import MeshCore
 internal import MeshEngine
+internal import MeshJournal
 public import MeshPlacement
 
 /// The mesh's API keys. Each is a definition of its own kind, so every node has all of them in memory.
@@ -30,12 +31,13 @@ public struct APIKeys: Sendable {
                 .conflict, "the API key '\(request.name)' exists",
                 hint: "choose another name, or give it a new secret with --replace")
         }
-        // A flag that was forgotten must not give a team the whole mesh.
-        if request.replace == true, let namespace = existing?.namespace, request.namespace != namespace {
+        // A flag that was forgotten must not widen what the key may do.
+        let old = request.replace == true ? existing : nil
+        if let namespace = old?.namespace, (request.namespace ?? namespace) != namespace {
             throw MeshError(
                 .conflict,
                 "the API key '\(request.name)' is in the namespace \(namespace), and stays there if it is replaced",
-                hint: "give --namespace \(namespace), or revoke the key and create a new one without --replace")
+                hint: "leave out --namespace, or revoke the key and create a new one without --replace")
         }
         guard existing?.status == .active || self.all.count(where: { $0.status == .active }) < Self.countMax else {
             throw MeshError(
@@ -45,13 +47,24 @@ public struct APIKeys: Sendable {
         // The system's generator is cryptographically secure.
         let secret = Self.prefix + request.name + "_" + Self.text((0..<32).map { _ in .random(in: 0 ... .max) })
         let now = wallClock()
-        let key = APIKey(
-            name: request.name, owner: request.replace == true ? existing?.owner : existing?.nextOwner,
-            role: request.role, namespace: request.namespace, agents: request.agents,
-            requestsPerMinute: request.requestsPerMinute, meshRequestsPerMinute: request.meshRequestsPerMinute,
-            tokensPerDay: request.tokensPerDay, userTokensPerDay: request.userTokensPerDay, created: now,
-            expires: request.expiresInSeconds.map { now + UInt64($0) * 1_000 }, hash: Self.hash(secret),
-            earlier: request.replace == true ? existing?.earlier : existing?.nextEarlier)
+        let expires: UInt64? = request.expiresInSeconds.map { now + UInt64($0) * 1_000 } ?? old?.expires
+        if let expires, expires <= now {
+            throw MeshError(
+                .conflict, "the API key '\(request.name)' has expired", hint: "give it a new lifetime with --expires")
+        }
+        let role: Caller.Role = request.role ?? old?.role ?? .invoker
+        guard role != .admin || request.agents == nil else {
+            throw MeshError(.invalidArgument, "an admin cannot be limited to agents", hint: "add --role invoker")
+        }
+        var key = APIKey(name: request.name, role: role, created: now, expires: expires, hash: Self.hash(secret))
+        key.owner = old == nil ? existing?.nextOwner : old?.owner
+        key.earlier = old == nil ? existing?.nextEarlier : old?.earlier
+        key.namespace = request.namespace ?? old?.namespace
+        if role != .admin { key.agents = request.agents ?? old?.agents }
+        key.requestsPerMinute = request.requestsPerMinute ?? old?.requestsPerMinute
+        key.meshRequestsPerMinute = request.meshRequestsPerMinute ?? old?.meshRequestsPerMinute
+        key.tokensPerDay = request.tokensPerDay ?? old?.tokensPerDay
+        key.userTokensPerDay = request.userTokensPerDay ?? old?.userTokensPerDay
         try await self.store(key)
         var view = key.view
         view.key = secret

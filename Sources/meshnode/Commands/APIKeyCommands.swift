@@ -23,7 +23,7 @@ struct APIKeyCreateCommand: DataDirectoryCommand {
             """)
 
     @Argument(help: "The key's name, which owns its runs and sessions.") var name: String
-    @Option(help: "approver, observer, invoker, worker or admin.") var role = "invoker"
+    @Option(help: "approver, observer, invoker, worker or admin. A new key is an invoker by default.") var role: String?
     @Option(help: ArgumentHelp("The only namespace that the key reaches.", valueName: "NAME")) var namespace: String?
     @Option(
         help: ArgumentHelp("Only these agents and models, with * for any text; may be repeated.", valueName: "PATTERN"))
@@ -33,17 +33,20 @@ struct APIKeyCreateCommand: DataDirectoryCommand {
     @Option(help: ArgumentHelp("Model tokens, in the whole mesh.", valueName: "COUNT")) var tokensPerDay: Int?
     @Option(help: ArgumentHelp("The same for each end user.", valueName: "COUNT")) var userTokensPerDay: Int?
     @Option(help: ArgumentHelp("The key's lifetime, such as 90d.", valueName: "DURATION")) var expires: String?
-    @Flag(help: "Replace the secret and all settings of an existing key, and keep its runs and sessions.") var replace =
-        false
+    @Flag(help: "Give an existing key a new secret. It keeps its data, and the settings that you do not name.")
+    var replace = false
     @OptionGroup var client: ClientOptions
     @OptionGroup var directory: DataDirectoryOptions
 
     func run() async throws {
-        guard let role = Caller.Role(rawValue: self.role) else {
-            throw CommandFailure(
-                "--role: '\(self.role)' is not approver, observer, invoker, worker or admin", status: .usage)
+        var request = APIKeyRequest(name: self.name, role: self.replace ? nil : Caller.Role.invoker)
+        if let text = self.role {
+            guard let role = Caller.Role(rawValue: text) else {
+                throw CommandFailure(
+                    "--role: '\(text)' is not approver, observer, invoker, worker or admin", status: .usage)
+            }
+            request.role = role
         }
-        var request = APIKeyRequest(name: self.name, role: role)
         request.agents = self.agents.isEmpty ? nil : self.agents.flatMap { $0.split(separator: ",").map(String.init) }
         request.requestsPerMinute = self.requestsPerMinute
         request.tokensPerDay = self.tokensPerDay
@@ -70,7 +73,7 @@ struct APIKeyCreateCommand: DataDirectoryCommand {
                 budgets.isEmpty ? "no budget" : budgets.joined(separator: ", "),
                 key.expires.map { "expires \($0)" } ?? "no expiry",
             ]
-            warn(raw: printable("Created the \(role.rawValue) key \(key.name): \(terms.joined(separator: "; "))."))
+            warn(raw: printable("Created the \(key.role.rawValue) key \(key.name): \(terms.joined(separator: "; "))."))
             if let owner = key.owner, owner != key.name, !self.replace {
                 warn(raw: printable("It has none of the earlier key's runs or sessions, and owns its own as \(owner)."))
             }

@@ -55,6 +55,21 @@ class Keys(AccessCase):
         self.refuse(self.mesh.command("agents", environment=client), 1, "was revoked")
         self.refuse(self.node.command("apikey", "revoke", "nobody"), 4, "no API key")
 
+    def test_a_new_secret_keeps_the_settings_that_are_not_named(self):
+        limits = "requests_per_minute", "mesh_requests_per_minute", "tokens_per_day", "user_tokens_per_day"
+        body = {"name": "leaked", "role": "observer", "agents": ["a.*"], **dict.fromkeys(limits, 50)}
+        old = self.request("POST", "/v1/apikeys", body | {"expires_in_seconds": 9000}, status=201)
+        replace = "apikey", "create", "leaked", "--replace", "-o", "json"
+        new = json.loads(self.succeed(self.node.command(*replace, "--tokens-per-day", "7")).stdout)
+        self.assertEqual(new, old | {"tokens_per_day": 7, "key": new["key"], "created": new["created"]})
+        self.fetch(old["key"], "GET", "/v1/whoami", status=401)
+
+        brief = json.loads(self.succeed(self.node.command(*replace, "--expires", "1s")).stdout)["key"]
+        self.node.wait_until(
+            "it expires", lambda: self.fetch(brief, "GET", "/v1/whoami", status=None).status == 401, poll=0.2
+        )
+        self.refuse(self.node.command(*replace), 1, "has expired", "--expires")
+
     def test_a_new_key_gets_the_data_of_an_earlier_one_only_if_it_replaces_it(self):
         self.avoid_midnight()
         agent = self.agent(self.model(echo), memory={"episodic": {"scope": "agent"}})

@@ -315,9 +315,8 @@ class Namespaces(AccessCase):
 
     def test_a_replaced_key_stays_in_its_namespace(self):
         replace = ("apikey", "create", self.name_of(self.a), "--role", "admin", "--replace")
-        for flags in ((), ("--namespace", "b")):
-            self.refuse(self.node.command(*replace, *flags), 1, "give --namespace a")
-        key = self.succeed(self.node.command(*replace, "--namespace", "a")).stdout.strip()
+        self.refuse(self.node.command(*replace, "--namespace", "b"), 1, "is in the namespace a")
+        key = self.succeed(self.node.command(*replace)).stdout.strip()
         self.assertEqual(self.fetch(key, "GET", "/v1/whoami").json["namespace"], "a")
 
     def test_a_team_keeps_the_data_of_a_key_whose_name_was_used_again(self):

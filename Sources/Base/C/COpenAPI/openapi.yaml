@@ -2994,7 +2994,8 @@ paths:
           application/json:
             schema:
               type: object
-              required: [name, role]
+              required: [name]
+              anyOf: [{required: [role]}, {required: [replace], properties: {replace: {const: true}}}]
               additionalProperties: false
               properties:
                 name: {type: string, pattern: '^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$'}
@@ -3006,7 +3007,7 @@ paths:
                 mesh_requests_per_minute: {type: [integer, 'null'], minimum: 1}
                 namespace: {type: [string, 'null']}
                 expires_in_seconds: {type: [integer, 'null'], minimum: 1, maximum: 3162240000}
-                replace: {type: [boolean, 'null'], description: Replaces an active key of this name.}
+                replace: {type: [boolean, 'null'], description: Gives the key of this name a new secret. It keeps each setting that is absent or null.}
       responses: {'201': {description: Created, content: {application/json: {schema: {$ref: '#/components/schemas/APIKey'}}}}, default: *error}
   /v1/apikeys/{name}:
     parameters: [{name: name, in: path, required: true, schema: {type: string}}]
