@@ -187,7 +187,9 @@ class Life(ProjectCase):
         self.succeed(self.node.command("backup", self.mesh.folder / "backup"))
         self.node.kill()
         self.node = self.mesh.node("beta", environment=self.environment())
-        restored = self.succeed(self.mesh.command("restore", self.mesh.folder / "backup", "--data", self.node.data))
+        restore = "restore", self.mesh.folder / "backup", "--data", self.node.data
+        self.refuse(self.mesh.command(*restore), 1, "would lose the variables of shop")
+        restored = self.succeed(self.mesh.command(*restore, "--accept-loss"))
         self.assertRegex(restored.stdout, r"variables of 1 deployed project are lost.*\n +shop\n")
         self.node.start()
         self.assertEqual(self.finish(plain)["output"], ["a", "a"])

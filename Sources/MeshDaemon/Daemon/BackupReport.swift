@@ -22,6 +22,16 @@ package struct BackupReport: Sendable {
     package var origin: BackupOrigin
     package var openRuns: StoredRuns.Sample
     package var caveats: [Caveat]
+    /// The stored secrets and the projects' variables that the kept keys are known not to decrypt.
+    var losses: [String]
+
+    /// Throws if a restore with the kept keys would lose a secret.
+    package func requireNoLoss(hint: String) throws {
+        guard !self.losses.isEmpty else { return }
+        let more = self.losses.count > 10 ? " and \(self.losses.count - 10) more" : ""
+        let names = self.losses.prefix(10).joined(separator: ", ")
+        throw MeshError(.conflict, "a restore would lose \(names)\(more), for lack of their keys", hint: hint)
+    }
 }
 
 /// Which mesh a backup is of, and when it was taken.
@@ -78,14 +88,15 @@ struct BackupScan: SnapshotInspector {
     var isIntact: Bool { self.check?.isIntact == true }
 
     func report(of file: BackupFile, with kept: KeptKeys) -> BackupReport {
-        BackupReport(
-            origin: BackupOrigin(file), openRuns: self.runs.open, caveats: self.unreadable(with: kept) + self.caveats)
+        let (unreadable, losses) = self.unreadable(with: kept)
+        return BackupReport(
+            origin: BackupOrigin(file), openRuns: self.runs.open, caveats: unreadable + self.caveats, losses: losses)
     }
 
     private var definitions: [ActorDefinition] { self.meta.definitions.entries.compactMap(\.definition) }
 
     /// What the original mesh has encrypted. The scan sees which key a secret or a project needs, but not the others.
-    private func unreadable(with kept: KeptKeys) -> [BackupReport.Caveat] {
+    private func unreadable(with kept: KeptKeys) -> (caveats: [BackupReport.Caveat], losses: [String]) {
         let cause = kept.all.isEmpty ? "because a backup has no keys and --keys gave none" : nil
         let lost = cause.map { "lost, \($0)" } ?? "lost if their key is not among those of --keys"
         let webhooks = self.runs.withWebhooks
@@ -97,6 +108,7 @@ struct BackupScan: SnapshotInspector {
                 names: webhooks.names)
         ]
         let secrets = self.definitions.compactMap(StoredSecret.init).filter { $0.sealed.map(kept.canOpen) == false }
+        let secretNames: [String] = secrets.map { ($0.namespace.map { $0 + "/" } ?? "") + $0.name }.sorted()
         if !secrets.isEmpty {
             caveats.append(
                 .init(
@@ -104,8 +116,7 @@ struct BackupScan: SnapshotInspector {
                     text: "\(counted(secrets.count, "stored secret is", "stored secrets are")) unreadable, "
                         + "\(cause ?? "because --keys lacks the key"). Set each again with 'meshnode secrets set'; "
                         + "'meshnode secrets list' shows their hosts.",
-                    names: Array(secrets.map { ($0.namespace.map { $0 + "/" } ?? "") + $0.name }.sorted().prefix(1_000))
-                ))
+                    names: Array(secretNames.prefix(1_000))))
         }
         let projects = ((try? Project.all(in: self.meta.definitions)) ?? []).compactMap { project in
             project.current.map { (name: project.name, isReadable: self.plans.isReadable($0, with: kept)) }
@@ -121,7 +132,9 @@ struct BackupScan: SnapshotInspector {
                         + "workers start only after a deploy with --env-file.",
                     names: Array(projects.map(\.name).sorted().prefix(1_000))))
         }
-        return caveats
+        var losses: [String] = secretNames.map { "the secret \($0)" }
+        for project in projects where project.isReadable == false { losses.append("the variables of \(project.name)") }
+        return (caveats, losses)
     }
 
     private var caveats: [BackupReport.Caveat] {

@@ -41,7 +41,7 @@ extension DataDirectory {
     /// The mesh gets new keys and a new `MeshID`, so it never exchanges a packet with the original, or with another
     /// restore of the same backup.
     package func restore(
-        from file: String, keys: String?, paused: Bool
+        from file: String, keys: String?, paused: Bool, acceptsLoss: Bool
     ) async throws -> (report: BackupReport, input: BackupInput) {
         let lock = try self.lock()
         defer { withExtendedLifetime(lock) {} }
@@ -73,6 +73,11 @@ extension DataDirectory {
             defer { storage.close() }
             try await backup.install(on: identity.id, in: storage, paused: paused, showing: &scan)
         }
+        // The directory is still marked, so no node starts on it, and the restore can be repeated.
+        let report = scan.report(of: backup, with: kept)
+        if !acceptsLoss {
+            try report.requireNoLoss(hint: "repeat it with the mesh's newest keys in --keys, or with --accept-loss")
+        }
         try self.record(.current)
         _ = try self.raiseBootEpoch(mayBegin: true)
         try self.remember(members: MembersFile.encode([]))
@@ -80,6 +85,6 @@ extension DataDirectory {
         try self.save(.generate(), of: MeshID(cluster: backup.cluster, restore: .random(in: 1 ... .max)))
         guard unsafe unlink(self.unusable) == 0 else { throw fileFailure("remove", self.unusable) }
         try FileIO.syncDirectory(of: self.unusable)
-        return (scan.report(of: backup, with: kept), input)
+        return (report, input)
     }
 }

@@ -75,7 +75,6 @@ struct BackupCommand: DataDirectoryCommand {
     private func check() async throws {
         let input = try BackupInput(self.file)
         let report = try input.verify(keys: self.kept.keys)
-        if self.record == true { try await self.note(report.origin) }
         try self.output.show(ReportView(report, of: input)) {
             printLine(
                 "the backup is intact: mesh \(report.origin.mesh) at \(report.origin.time), "
@@ -87,6 +86,8 @@ struct BackupCommand: DataDirectoryCommand {
                 printLine("the keys decrypt all of its stored secrets and the variables of its projects")
             }
         }
+        if self.kept.keys != nil { try report.requireNoLoss(hint: "copy the keys again from a member") }
+        if self.record == true { try await self.note(report.origin) }
     }
 
     private func note(_ origin: BackupOrigin) async throws {
@@ -110,13 +111,14 @@ struct RestoreCommand: AsyncParsableCommand {
         help: ArgumentHelp("The data directory to fill (or MESHNODE_DATA).", valueName: "DIR"))
     var data: String?
     @Flag(help: "Fire no timer, execute no run and start no handler until 'meshnode resume'.") var paused = false
+    @Flag(help: "Restore, although stored secrets or the variables of projects are lost.") var acceptLoss = false
     @OptionGroup var kept: KeptKeysOptions
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
         let path = dataDirectoryPath(named: self.data)
         let (report, input) = try await DataDirectory(creating: path).restore(
-            from: self.file, keys: self.kept.keys, paused: self.paused)
+            from: self.file, keys: self.kept.keys, paused: self.paused, acceptsLoss: self.acceptLoss)
         var view = ReportView(report, of: input)
         view.data = path
         view.paused = self.paused

@@ -563,7 +563,7 @@ class Lifetime(SecretsCase):
         beta.kill()
 
         gamma = self.mesh.node("gamma")
-        restored = self.succeed(self.mesh.command("restore", backup, "--paused", "--data", gamma.data))
+        restored = self.succeed(self.mesh.command("restore", backup, "--paused", "--accept-loss", "--data", gamma.data))
         self.assertRegex(restored.stdout + restored.stderr, rf"(?s)1 stored secret is unreadable.*{self.team}/key")
         gamma.start()
         fix = f"meshnode secrets set key --namespace {self.team} --host {host(model)}"

@@ -83,8 +83,9 @@ class Guide(RestoreCase):
         self.refuse(thief, 1, "knows no key of this token")
         self.store("second")
         self.succeed(self.live.command("backup", self.backup))
-        outdated = self.succeed(self.mesh.command("backup", "--verify", self.backup, "--keys", "kept")).stdout
-        self.assertRegex(outdated, r"1 stored secret is unreadable, because --keys lacks the key.*\n +second\n")
+        outdated = self.live.command("backup", "--verify", self.backup, "--keys", "kept", "--record")
+        self.refuse(outdated, 1, "would lose the secret second,")
+        self.assertRegex(outdated.stdout, r"1 stored secret is unreadable, because --keys lacks the key.*\n +second\n")
         self.assertIn("decrypt all", self.type(keep, self.live))
 
         spare = self.node("spare")
@@ -125,7 +126,7 @@ class Separation(RestoreCase):
 
     def test_no_token_joins_a_restored_mesh_to_its_original_or_to_another_restore(self):
         self.succeed(self.live.command("backup", self.backup))
-        spare, twin = self.restore("spare"), self.restore("twin")
+        spare, twin = self.restore("spare", "--accept-loss"), self.restore("twin", "--accept-loss")
         self.give(spare, self.live)
         self.assertEqual(self.secrets(spare), {"first": "ok"})
         self.give(twin, spare)
@@ -185,6 +186,8 @@ class Separation(RestoreCase):
             self.assertIn(cause, (result := self.mesh.command(*restore, "--keys", path)).stdout + result.stderr)
             self.assertNotEqual(result.returncode, 0)
         self.refuse(self.live.command("backup", self.backup, "--keys", "other"), 2, "--verify")
+        self.refuse(self.mesh.command(*restore), 1, "would lose the secret first", "--accept-loss")
+        self.refuse(self.refused_start(data=self.mesh.folder / "spare"), 1, "restore into it did not finish")
 
         def losses(*arguments):
             caveats = json.loads(self.succeed(self.mesh.command(*arguments)).stdout)["caveats"]

@@ -10,9 +10,11 @@ class Variables(ProjectCase):
     def verify(self, *flags):
         """What the command prints, and the projects whose variables it calls lost."""
         command = "backup", "--verify", self.mesh.folder / "backup", *flags
-        caveats = json.loads(self.succeed(self.mesh.command(*command, "-o", "json")).stdout)["caveats"]
+        caveats = json.loads(self.mesh.command(*command, "-o", "json").stdout)["caveats"]
         names = [name for each in caveats if each["kind"] == "project_variables" for name in each["names"]]
-        return self.succeed(self.mesh.command(*command)).stdout, names
+        result = self.mesh.command(*command)
+        self.assertEqual(result.returncode, 1 if names else 0, result.stderr)
+        return result.stdout, names
 
     def back_up(self):
         self.succeed(self.node.command("backup", self.mesh.folder / "backup"))
