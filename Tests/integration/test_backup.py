@@ -52,7 +52,7 @@ class Backup(AgentCase, MachineCase):
         self.check_bad_restores(file)
 
         delta = self.mesh.node("delta")
-        self.succeed(self.mesh.command("restore", file, "--data", delta.data))
+        self.succeed(self.mesh.command("restore", file, "--no-paused", "--data", delta.data))
         # It knows the definitions from its first moment, and so can tell those that join.
         self.assertIn(talker, [each["name"] for each in delta.start().request("GET", ALL).json["definitions"]])
         self.mesh.keep_token(delta)

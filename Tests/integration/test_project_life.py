@@ -189,7 +189,7 @@ class Life(ProjectCase):
         self.node = self.mesh.node("beta", environment=self.environment())
         restore = "restore", self.mesh.folder / "backup", "--data", self.node.data
         self.refuse(self.mesh.command(*restore), 1, "would lose the variables of shop")
-        restored = self.succeed(self.mesh.command(*restore, "--accept-loss"))
+        restored = self.succeed(self.mesh.command(*restore, "--accept-loss", "--no-paused"))
         self.assertRegex(restored.stdout, r"variables of 1 deployed project are lost.*\n +shop\n")
         self.node.start()
         self.assertEqual(self.finish(plain)["output"], ["a", "a"])

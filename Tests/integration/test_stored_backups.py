@@ -294,7 +294,7 @@ class Pauses(RestoreCase):
         self.succeed(self.mesh.command("restore", file, "--data", node.data, *flags))
         return node.start("--run-retention", "30s")
 
-    def test_runs_neither_expire_nor_end_while_paused_and_a_plain_restore_ends_the_pause(self):
+    def test_runs_neither_expire_nor_end_while_paused_and_an_unpaused_restore_ends_the_pause(self):
         (self.mesh.folder / "shop.py").write_text(AGENTS)
         alpha, file = self.mesh.create("alpha", "--run-retention", "30s"), self.mesh.folder / "backup"
         worker = start_worker(self.mesh, [alpha], "shop.py")
@@ -307,7 +307,7 @@ class Pauses(RestoreCase):
         alpha.kill()
         (self.mesh.folder / "open").touch()
 
-        beta = self.restore("beta", file, "--paused")
+        beta = self.restore("beta", file)
         managed = {"command": ["sh", "-c", f"touch {self.mesh.folder}/started; sleep 600"]}
         definition = {"apiVersion": "meshnode/v1", "kind": "Worker", "metadata": {"name": "w"}, "spec": managed}
         self.succeed(beta.command("apply", "-f", "-", input=json.dumps(definition)))
@@ -318,7 +318,7 @@ class Pauses(RestoreCase):
         self.assertFalse((self.mesh.folder / "started").exists())
         beta.kill()
 
-        gamma = self.restore("gamma", file)
+        gamma = self.restore("gamma", file, "--no-paused")
         self.assertNotIn("paused", gamma.status()["mesh"])
         start_worker(self.mesh, [gamma], "shop.py")
         wait_until("the run expires", lambda: gamma.request("GET", f"/v1/runs/{ended}").status == 404)
@@ -343,7 +343,7 @@ class Pauses(RestoreCase):
         alpha.kill()
 
         self.assertIn("1 open run", self.succeed(self.mesh.command("backup", "--verify", file)).stdout)
-        beta = self.restore("beta", file, "--paused")
+        beta = self.restore("beta", file)
         start_worker(self.mesh, [beta], "shop.py")
         self.assertIs(beta.status()["mesh"]["paused"], True)
         self.succeed(beta.command("resume"))

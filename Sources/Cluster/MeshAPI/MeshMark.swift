@@ -3,7 +3,7 @@ public import MeshPlacement
 
 /// A fact about the whole mesh. Each is a hidden definition, so every node has it in memory, from its start or its join.
 public enum MeshMark: String, Sendable {
-    /// Exists from `restore --paused` until `resume`.
+    /// Exists from `restore` until `resume`.
     case paused = "mesh/paused"
     /// When the newest backup that was stored was taken.
     case backup = "mesh/backup"

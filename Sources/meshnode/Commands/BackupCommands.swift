@@ -100,9 +100,9 @@ struct RestoreCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore", abstract: "Make an empty data directory the first node of a mesh from a backup.",
         discussion: """
-            The command lists what it cannot bring back, and what may be repeated. Then start that node, and join the \
-            others with its new token. The original mesh and the restored one never talk to each other, whatever \
-            tokens their nodes get.
+            The command lists what it cannot bring back, and what may be repeated. Then start that node, join the \
+            others with its new token, and run 'meshnode resume'. The original mesh and the restored one never talk \
+            to each other, whatever tokens their nodes get.
             """)
 
     @Argument(help: "A file from 'meshnode backup', or - for standard input.", completion: .file()) var file: String
@@ -110,7 +110,8 @@ struct RestoreCommand: AsyncParsableCommand {
         name: [.long, .customLong("data-dir")],
         help: ArgumentHelp("The data directory to fill (or MESHNODE_DATA).", valueName: "DIR"))
     var data: String?
-    @Flag(help: "Fire no timer, execute no run and start no handler until 'meshnode resume'.") var paused = false
+    @Flag(inversion: .prefixedNo, help: "Fire no timer, execute no run and start no handler until 'meshnode resume'.")
+    var paused = true
     @Flag(help: "Restore, although stored secrets or the variables of projects are lost.") var acceptLoss = false
     @OptionGroup var kept: KeptKeysOptions
     @OptionGroup var output: OutputOptions
@@ -133,7 +134,7 @@ struct RestoreCommand: AsyncParsableCommand {
 
 struct ResumeCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
-        commandName: "resume", abstract: "Let a mesh work that was restored with --paused.",
+        commandName: "resume", abstract: "Let a restored mesh begin to work.",
         discussion: "Overdue timers fire at once, and open runs continue.")
 
     @Flag(help: "Also if definitions need secrets that are unreadable. The runs that need one fail.") var force = false

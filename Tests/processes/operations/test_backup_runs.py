@@ -44,7 +44,7 @@ class BackupRuns(MeshCase):
         alpha.kill()
 
         beta = self.mesh.node("beta")
-        self.succeed(self.mesh.command("restore", backup, "--data", beta.data))
+        self.succeed(self.mesh.command("restore", backup, "--no-paused", "--data", beta.data))
         start_worker(self.mesh, [beta.start()], "shop.py")
         with SyncClient(data=beta.data) as client:
             self.assertEqual(client.get_run(ended.id).result(PATIENCE), "lamp goes to Oslo, after 0 messages")

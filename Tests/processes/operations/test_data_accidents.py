@@ -44,7 +44,7 @@ class Accidents(NodeCase):
         (data / "admin.token").touch(mode=0o600)
         (data / "admin.token").write_text("a" * 64)
         self.refuse(self.mesh.command("restore", self.save("cut", backup.read_bytes()[:-1]), "--data", data), 1)
-        self.succeed(self.mesh.command("restore", backup, "--data", data))
+        self.succeed(self.mesh.command("restore", backup, "--no-paused", "--data", data))
         restored = self.mesh.node(name).start()
         self.assertEqual(restored.request("POST", "/v1/call/meshnode/counter/a", '{"read":true}').json, {"value": 7})
         restored.stop()

@@ -198,7 +198,7 @@ class Restore(AgentCase):
 
         self.node = self.mesh.node("beta")
         backup = (folder / "backup").read_bytes()
-        restored = binary(self.mesh, "restore", "-", "--paused", "--data", self.node.data, "-o", "json", input=backup)
+        restored = binary(self.mesh, "restore", "-", "--data", self.node.data, "-o", "json", input=backup)
         caveats = {each["kind"]: each["names"] for each in json.loads(self.succeed(restored).stdout)["caveats"]}
         expected = {"push_credentials": [pushed], "once_steps": ["pay: charge"], "revoked_keys": ["leaked"]}
         self.assertEqual({kind: caveats[kind] for kind in expected}, expected)

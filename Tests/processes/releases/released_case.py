@@ -49,7 +49,7 @@ class ReleasedCase(MeshCase):
         else:
             backup = self.mesh.folder / archive.stem
             backup.write_bytes(lzma.decompress(archive.read_bytes()))
-            restore = "restore", backup, "--accept-loss", "--data", self.node.data
+            restore = "restore", backup, "--accept-loss", "--no-paused", "--data", self.node.data
             self.succeed(self.mesh.command(*restore, environment=environment))
         self.succeed(self.mesh.command("data", "verify", "--data", self.node.data))
         self.node.start()

@@ -150,7 +150,7 @@ class Storage(BaseCase):
         self.assertAlmostEqual(used, 2_000_000, delta=100_000)
 
         restored = self.mesh.node("restored")
-        self.succeed(self.mesh.command("restore", self.backup(), "--data", restored.data))
+        self.succeed(self.mesh.command("restore", self.backup(), "--no-paused", "--data", restored.data))
         self.addCleanup(restored.start().kill)
         self.post_run(agent, {"input": rounds(), "session": "new"}, node=restored)
         archive = restored.request("GET", f"{of_session(agent, 'new')}/archive").body

@@ -31,7 +31,7 @@ public struct MeshView: Codable, Sendable {
     /// `healthy`, `degraded` (members are suspect, dead, or stopped and expected back) or `joining` (no seed answered yet).
     public var health: String
     public var members: Counts
-    /// True from `restore --paused` until `resume`, and otherwise absent.
+    /// True from `restore` until `resume`, and otherwise absent.
     public var paused: Bool?
     /// The models and workers that fail, such as `worker/shop`, which `health` does not cover. Absent if there are none.
     public var failing: [String]?
