@@ -12,7 +12,8 @@ package protocol ActorOperations: Sendable {
     /// Cuts off the turn of the actor's next message, or ends its pause, and returns that message's id.
     func retry(_ path: ActorPath) async throws -> String
     /// Makes the actor's next message a dead letter, and returns its id.
-    func skip(_ path: ActorPath) async throws -> String
+    /// Throws `conflict` unless that id is `message`, or `message` is nil and the actor is stuck.
+    func skip(_ path: ActorPath, message: String?) async throws -> String
 }
 
 /// What waits for the actors of each definition, by the definition's name.

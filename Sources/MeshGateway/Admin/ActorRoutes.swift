@@ -31,7 +31,9 @@ package struct ActorRoutes: RouteGroup {
         routes.add(.patch, "/v1/state/**", label: "state", teams: .ownActor, options: [.body, .uninterrupted]) {
             try await self.patch($0)
         }
-        routes.add(.post, "/v1/actors/**", label: "actors", teams: .ownActor, options: .uninterrupted) {
+        routes.add(
+            .post, "/v1/actors/**", label: "actors", teams: .ownActor, query: ["message"], options: .uninterrupted
+        ) {
             try await self.unblock($0)
         }
     }
@@ -112,7 +114,9 @@ package struct ActorRoutes: RouteGroup {
             throw MeshError(.notFound, "the actor's path must be followed by :retry or :skip")
         }
         let path = try ActorPath(text)
-        let id = verb == "skip" ? try await self.actors.skip(path) : try await self.actors.retry(path)
+        let message: String? = request.query["message"].map { String($0) }
+        guard message == nil || verb == "skip" else { throw MeshError(.invalidArgument, "only :skip takes a message") }
+        let id = verb == "skip" ? try await self.actors.skip(path, message: message) : try await self.actors.retry(path)
         return .json(["path": path.description, "message_id": id])
     }
 }

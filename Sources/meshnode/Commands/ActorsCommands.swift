@@ -109,13 +109,17 @@ struct ActorsRetryCommand: DataDirectoryCommand {
 
 struct ActorsSkipCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
-        commandName: "skip", abstract: "Make an actor's next message a dead letter, and cut off its turn.")
+        commandName: "skip", abstract: "Make a stuck actor's next message a dead letter, and cut off its turn.")
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "The actor's path.") var path: String
+    @Option(help: ArgumentHelp("Skip only the message with this id, also if the actor is not stuck.", valueName: "ID"))
+    var message: String?
 
-    func run() async throws { try await self.unblock(self.path, "skip", outcome: "is a dead letter now") }
+    func run() async throws {
+        try await self.unblock(self.path, "skip" + query(["message": self.message]), outcome: "is a dead letter now")
+    }
 }
 
 struct ActorsPinCommand: DataDirectoryCommand {
@@ -143,10 +147,11 @@ struct ActorsUnpinCommand: DataDirectoryCommand {
 }
 
 extension ClientCommand {
-    fileprivate func unblock(_ text: String, _ verb: String, outcome: String) async throws {
+    fileprivate func unblock(_ text: String, _ action: String, outcome: String) async throws {
         let path = try ActorPath(argument: text)
-        try await self.printResponse(JSONValue.self, "/v1/actors\(path):\(verb)", method: "POST", timeout: .seconds(60))
-        {
+        try await self.printResponse(
+            JSONValue.self, "/v1/actors\(path):\(action)", method: "POST", timeout: .seconds(60)
+        ) {
             printLine(printable("message \($0["message_id"]?.text ?? "") of \(path) \(outcome)"))
         }
     }

@@ -107,7 +107,9 @@ class Repairs(AccessCase):
         sent = post(self.node, "send", path, "hang", name="skipped", times=1)
         wait_turns(self.mesh, "skipped", 1)
         self.cli("send", path, "--method", "credit", "--data", '{"amount": 10}', "--priority", "high")
-        self.assertIn(sent["id"], self.cli("actors", "skip", path))
+        self.refuse(self.node.command("actors", "skip", path), 1, "not known to be stuck", f"--message {sent['id']}")
+        self.refuse(self.node.command("actors", "skip", path, "--message", "other"), 1, "nothing was skipped")
+        self.assertIn(sent["id"], self.cli("actors", "skip", path, "--message", sent["id"]))
         self.assertEqual(self.balance(path), 10)
         [letter] = self.get(f"/v1/deadletters?prefix={path}")["dead_letters"]
         self.assertEqual((letter["kind"], letter["method"], letter["replayable"]), ("tell", "hang", True))

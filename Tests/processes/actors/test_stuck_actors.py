@@ -31,7 +31,7 @@ class Stuck(NodeCase):
         self.assertNotIn("/accounts/a", bundle)
 
         self.assertIn(sent[0], self.cli("actors", "retry", "/accounts/a"))
-        self.assertIn(sent[0], self.cli("actors", "skip", "/accounts/a"))
+        self.assertIn(sent[0], self.cli("actors", "skip", "/accounts/a", "--message", sent[0]))
         self.cli("actors", "skip", "/vaults/a")
         self.cli("state", "set", "/accounts/a", "balance", "100")
         [account] = node.request("GET", "/v1/actor-types").json["types"]

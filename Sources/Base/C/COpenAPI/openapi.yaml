@@ -2142,6 +2142,8 @@ paths:
       operationId: unblockActor
       tags: [Actors]
       summary: Cut off a turn or end a pause. With `:skip`, the message becomes a dead letter.
+      parameters:
+        - {name: message, in: query, schema: {type: string}, description: 'The id of the message to skip. Without it, `:skip` gets 409 unless the actor is stuck.'}
       responses:
         '200':
           description: OK

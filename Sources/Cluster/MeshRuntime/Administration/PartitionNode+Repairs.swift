@@ -8,6 +8,8 @@ struct HeadMessage: Codable, Sendable {
     var id: String
     /// Nil for an ephemeral message.
     var offset: UInt64?
+    /// Whether `actors --stuck` lists its actor. Nil from 0.7.
+    var isStuck: Bool?
 }
 
 // Watches and repairs of actors whose partition this node leads.
@@ -117,12 +119,13 @@ extension PartitionNode {
 
     func head(of path: ActorPath) async throws -> HeadMessage {
         guard let live = self.live(path) else { throw Self.notLeader(of: self.partition(of: path)) }
+        let isStuck = self.hindrance(of: live, at: self.configuration.clock().now) != nil
         if let turn = live.activity?.turn {
-            return HeadMessage(id: turn.message.description, offset: turn.offset?.rawValue)
+            return HeadMessage(id: turn.message.description, offset: turn.offset?.rawValue, isStuck: isStuck)
         }
         guard let offset = live.head else { throw Self.noMessage(at: path) }
         let envelope = try Envelope(decoding: await self.message(offset, of: path))
-        return HeadMessage(id: envelope.message.id.description, offset: offset.rawValue)
+        return HeadMessage(id: envelope.message.id.description, offset: offset.rawValue, isStuck: isStuck)
     }
 
     func unblock(_ path: ActorPath, at head: HeadMessage, isSkipping: Bool) async throws {

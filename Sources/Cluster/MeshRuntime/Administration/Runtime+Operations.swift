@@ -34,12 +34,28 @@ extension Runtime: ActorOperations {
         try JSON.decode(from: await self.ask(.patch(path: path.description, patch), about: path))
     }
 
-    package func retry(_ path: ActorPath) async throws -> String { try await self.unblock(path, isSkipping: false) }
+    package func retry(_ path: ActorPath) async throws -> String {
+        try await self.unblock(path, at: self.head(of: path), isSkipping: false)
+    }
 
-    package func skip(_ path: ActorPath) async throws -> String { try await self.unblock(path, isSkipping: true) }
+    package func skip(_ path: ActorPath, message: String?) async throws -> String {
+        let head = try await self.head(of: path)
+        if let message, message != head.id {
+            throw MeshError(.conflict, "nothing was skipped, because the next message of \(path) is \(head.id)")
+        }
+        guard message != nil || head.isStuck == true else {
+            throw MeshError(
+                .conflict, "nothing was skipped, because \(path) is not known to be stuck",
+                hint: "to give up its next message anyway, name it with --message \(head.id)")
+        }
+        return try await self.unblock(path, at: head, isSkipping: true)
+    }
 
-    private func unblock(_ path: ActorPath, isSkipping: Bool) async throws -> String {
-        let head: HeadMessage = try JSON.decode(from: await self.ask(.head(path: path.description), about: path))
+    private func head(of path: ActorPath) async throws -> HeadMessage {
+        try JSON.decode(from: await self.ask(.head(path: path.description), about: path))
+    }
+
+    private func unblock(_ path: ActorPath, at head: HeadMessage, isSkipping: Bool) async throws -> String {
         _ = try await self.ask(.unblock(path: path.description, head, isSkipping: isSkipping), about: path)
         return head.id
     }

@@ -99,8 +99,8 @@ export function actorPage({ name, caller, signal }) {
   const body = h("div.halves.top");
   let type, storedKeys;
 
-  async function repair(verb, done) {
-    await api(`/v1/actors${path}:${verb}`, { method: "POST" });
+  async function repair(verb, done, message) {
+    await api(withQuery(`/v1/actors${path}:${verb}`, { message }), { method: "POST" });
     refresh();
     history.refresh();
     return done;
@@ -123,7 +123,7 @@ export function actorPage({ name, caller, signal }) {
     if ((await storedData(path, signal)).mailbox[0]?.id !== first.id) {
       throw { message: "Nothing was skipped", hint: "That message is no longer the first in the mailbox." };
     }
-    return repair("skip", "Skipped the message");
+    return repair("skip", "Skipped the message", isKnown ? first.id : null);
   }
 
   const showHistory = () => history.show(async (current) => {
