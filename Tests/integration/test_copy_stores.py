@@ -233,7 +233,7 @@ class OnOneOfThreeNodes(Search, AccessCase):
         self.agent(copied.model, copied.agent)
         away = self.store.file.parent.rename(self.mesh.folder / "away")
         for _, session in copied.sessions:
-            copied.fetch("", "DELETE", copied.path(session), status=204)
+            copied.fetch("", "DELETE", copied.path(session) + "?runs=false", status=204)
         gamma.wait_until("it tries to delete them", lambda: copied.failures(gamma) >= 6)
         away.rename(self.store.file.parent)
         self.assertEqual((copied.wait_equal(), copied.failures(*self.nodes[:2])), ({}, 0))

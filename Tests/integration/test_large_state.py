@@ -40,5 +40,5 @@ class LargeState(AgentCase):
             run = self.ended("many", "write_many", *readers, first=first, count=first + 2000)
             self.assertIsNone(run["error"])
         self.assertEqual(run["output"], {"root": ["many"], "complete": True, "last": str(self.file_count - 1)})
-        self.request("DELETE", "/v1/agents/write_many/sessions/many", status=204)
+        self.request("DELETE", "/v1/agents/write_many/sessions/many?runs=false", status=204)
         self.assertEqual(self.get("/v1/agents/write_many/files?session=many"), {"files": []})

@@ -89,7 +89,7 @@ public struct SessionRoutes: RouteGroup {
 
     private func delete(_ request: RoutedRequest) async throws -> Response {
         let (service, name, agent) = (try request.owned(self.engine), request["session"], request["name"])
-        if try request.flag("runs") {
+        if try request.flag("runs") || request.query["runs"] == nil {
             let memory = try self.tools.memory().owned(by: service.caller.id)
             try await service.sessions.deleteSession(name, of: agent, withRunsAnd: memory)
         } else {

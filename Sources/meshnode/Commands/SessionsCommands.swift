@@ -137,7 +137,8 @@ struct SessionsDeleteCommand: DataDirectoryCommand {
             session: self.selection.session, of: self.selection.agent, owner: self.selection.owner)
         let agent = self.selection.agent
         let session = self.selection.session
-        let path = self.selection.path + query(["owner": self.selection.owner, "runs": self.keepRuns ? nil : "true"])
+        let path =
+            self.selection.path + query(["owner": self.selection.owner, "runs": self.keepRuns ? "false" : "true"])
         _ = try await self.withNode { try await $0.request("DELETE", path, timeout: .seconds(600)) }
         try self.output.show(["agent": agent, "session": session, "change": "deleted"]) {
             printLine(printable("session \(session) of \(agent) deleted" + (self.keepRuns ? "" : ", with its runs")))

@@ -170,7 +170,7 @@ class EndUsers(AccessCase):
         agent = self.agent(self.model([Status(400, "no")], ["ok"]), memory={"episodic": {"scope": "agent"}})
         self.ask(agent, "failed", session="a/b c", user=self.ann, status="failed")
         self.ask(agent, "kept", session="other", user=self.ann)
-        self.request("DELETE", f"/v1/agents/{agent}/sessions/a%2Fb%20c", status=204)
+        self.request("DELETE", f"/v1/agents/{agent}/sessions/a%2Fb%20c?runs=false", status=204)
         self.assertEqual([self.episodes(agent), self.episodes(agent, user=self.ann)], [["kept"], ["kept"]])
 
     def test_erasure_removes_open_runs_children_files_and_memory(self):

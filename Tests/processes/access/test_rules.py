@@ -464,7 +464,7 @@ class Matrix(AccessCase):
             ("POST", f"{schedule}/run", None, "schedule.run"),
             ("DELETE", schedule, None, "schedule.deleted"),
             ("PUT", f"/v1/agents/{agent}/sessions/ann/workspace", EMPTY_ARCHIVE, "data.written"),
-            ("DELETE", f"/v1/agents/{agent}/sessions/ann", None, "data.deleted"),
+            ("DELETE", f"/v1/agents/{agent}/sessions/ann?runs=false", None, "data.deleted"),
             ("DELETE", f"/v1/runs/{run}", None, "runs.deleted"),
             ("POST", f"/v1/runs/cancel?agent={agent}&user=ann", None, "runs.canceled"),
             ("POST", "/v1/runs/retry", {"agent": agent, "q": "ann"}, "runs.retried"),

@@ -202,7 +202,7 @@ class Declared(StepCase, MemoryCase):
         self.assertEqual([self.requests(run)[0] for run in runs], [request.body for request in model.requests])
         self.assertIn(files[0]["data"], json.dumps(model.requests[-1].body))
 
-        self.request("DELETE", f"/v1/agents/{agent}/sessions/s", status=204)
+        self.request("DELETE", f"/v1/agents/{agent}/sessions/s?runs=false", status=204)
         step = self.step(runs[-1], "model#0")
         contents = [message["content"] for message in step["input"]["messages"]]
         self.assertEqual(contents[-2:], ["[no longer stored]", runs[-1]["input"]])

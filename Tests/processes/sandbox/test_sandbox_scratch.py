@@ -124,7 +124,7 @@ class Scratch(WorkspaceCase):
         for session in "kept", "deleted":
             self.results(agent, shell(f"touch /tmp/{session}"), session=session)
         self.assertTrue(holding(self.node, "deleted"))
-        self.assertLess(self.node.request("DELETE", f"/v1/agents/{agent}/sessions/deleted").status, 300)
+        self.assertLess(self.node.request("DELETE", f"/v1/agents/{agent}/sessions/deleted?runs=false").status, 300)
         wait_until("the node has removed it", lambda: not holding(self.node, "deleted"))
         self.assertEqual(self.results(agent, shell("ls /tmp"), session="kept"), ["kept"])
 

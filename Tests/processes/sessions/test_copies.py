@@ -45,7 +45,7 @@ class Copies(StoreChecks, AccessCase):
         connection = self.enterContext(silent.accept()[0])
         self.assertIn(b"PING", connection.recv(100))
         copied.say("two")
-        copied.fetch("", "DELETE", copied.path("ann"), status=204)
+        copied.fetch("", "DELETE", copied.path("ann") + "?runs=false", status=204)
         # The first write still waits.
         self.assertEqual((select.select([connection], [], [], 0)[0], copied.failures()), ([], 0))
 
@@ -78,7 +78,7 @@ class Copies(StoreChecks, AccessCase):
         copied.say("second secret", "bob", user="bob")
         copied.wait_equal()
         self.agent(copied.model, copied.agent)
-        copied.fetch("", "DELETE", copied.path("ann"), status=204)
+        copied.fetch("", "DELETE", copied.path("ann") + "?runs=false", status=204)
         self.assertEqual(len(copied.wait_equal()), 2)
         self.request("DELETE", f"/v1/definitions/{copied.agent}?kind=agent", status=204)
         self.erase("bob")
@@ -102,7 +102,7 @@ class Copies(StoreChecks, AccessCase):
             self.assertEqual(modes, {"copy.db": 0o600, "copy.db-wal": 0o600, "copy.db-shm": 0o600})
             self.assertEqual(copied.failures(), 0)
 
-            copied.fetch("", "DELETE", copied.path("ann"), status=204)
+            copied.fetch("", "DELETE", copied.path("ann") + "?runs=false", status=204)
             self.assertEqual(copied.wait_equal(), {})
             self.node.wait_until("the reader's old pages are reported", copied.failures)
             self.assertTrue(self.has_text(b"secret"))

@@ -89,7 +89,7 @@ class Deletion(AccessCase):
 
     def test_they_go_although_the_runs_are_gone(self):
         self.request("DELETE", f"/v1/runs/{self.route()['id']}", status=204)
-        self.request("DELETE", f"/v1/agents/router/sessions/{self.session}", status=204)
+        self.request("DELETE", f"/v1/agents/router/sessions/{self.session}?runs=false", status=204)
         self.assertTrue(self.exists(self.specialist, self.inner))
         self.delete()
         self.assertFalse(self.exists(self.specialist, self.inner))

@@ -35,7 +35,7 @@ class Lists(AccessCase):
         self.request("DELETE", f"/v1/runs/{self.ask(agent, session='kept')['id']}", status=204)
         self.ask(agent, session="deleted")
         self.ask(agent, session="erased", user="bob")
-        self.request("DELETE", f"/v1/agents/{agent}/sessions/deleted", status=204)
+        self.request("DELETE", f"/v1/agents/{agent}/sessions/deleted?runs=false", status=204)
         self.erase("bob")
         self.assertEqual(self.names(f"agent={agent}"), ["kept"])
         brief = self.agent(self.model(echo), memory={"conversational": {"ttl": "1s"}})

@@ -56,14 +56,14 @@ class SharedFiles(AgentCase):
             found = self.output("put", route("put", "look", put={f"{session}.s": "2"}, look="*.s"), session=session)
             self.assertEqual(found, {f"{session}.s": "2"})
         self.assertEqual(self.paths("put", "session=ann"), ["ann.s"])
-        self.request("DELETE", "/v1/agents/put/sessions/ann", status=204)
+        self.request("DELETE", "/v1/agents/put/sessions/ann?runs=false", status=204)
         self.assertEqual(self.output("put", route("look", look="*.s"), session="ann"), {})
         self.assertEqual(self.output("put", route("look", look="*.s"), session="bob"), {"bob.s": "2"})
 
     def test_the_files_of_a_failed_run_go_with_its_session(self):
         self.ask("put", {"put": {"left": "1"}, "fail": True}, status="failed", session="failed")
         self.assertEqual(self.paths("put", "session=failed"), ["left"])
-        self.request("DELETE", "/v1/agents/put/sessions/failed", status=204)
+        self.request("DELETE", "/v1/agents/put/sessions/failed?runs=false", status=204)
         self.assertEqual(self.paths("put", "session=failed"), [])
 
     def test_an_end_user_has_files_of_their_own_until_they_are_erased(self):

@@ -288,7 +288,7 @@ class SharedState(AgentCase):
         self.assertEqual(executed, ["one", "none", "two", "more"])
         words = "/v1/agents/diary/files/notes/words?session=ann"
         self.assertEqual(self.nodes[2].request("GET", words).body, b"one two ")
-        self.assertEqual(self.node.request("DELETE", "/v1/agents/diary/sessions/ann").status, 204)
+        self.assertEqual(self.node.request("DELETE", "/v1/agents/diary/sessions/ann?runs=false").status, 204)
         self.assertEqual(self.nodes[2].request("GET", words).status, 404)
 
     def test_the_checkpointer_passes_langgraphs_suite(self):

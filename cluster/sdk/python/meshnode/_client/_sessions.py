@@ -171,7 +171,7 @@ class Sessions:
 
     async def delete_session(self, agent: Target, session: str, *, runs: bool = True, owner: str | None = None) -> None:
         """Deletes a conversation and its files. With `runs`, also its runs and the memories that they made."""
-        query = {"runs": "true" if runs else None, "owner": owner}
+        query = {"runs": "true" if runs else "false", "owner": owner}
         await self._transport.request("DELETE", _path(agent, session), query=query, timeout=_DELETE_SECONDS)
 
 

@@ -77,7 +77,7 @@ export class Session {
   /** Deletes the conversation and its files. Unless `runs` is false, also its runs and the memories that they made. */
   async delete(options: WaitOptions & { runs?: boolean } = {}): Promise<void> {
     const deadline = this.#deadline(options, " runs", 300_000);
-    const path = this.#route("", { runs: options.runs === false ? undefined : "true" });
+    const path = this.#route("", { runs: options.runs === false ? "false" : "true" });
     await this.#transport.request({ method: "DELETE", path, waits: true }, deadline, (done) => done.text());
   }
 
