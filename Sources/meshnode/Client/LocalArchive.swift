@@ -59,6 +59,7 @@ final class LocalArchive: Sendable {
                 let kind: TarHeader.Kind
                 switch status.kind {
                 case .file:
+                    if isDirectory, try LocalSecrets.leavesOut(path, in: url.path) { continue }
                     kind = .file(size: status.size)
                     bytes += status.size
                 case .directory: kind = .directory

@@ -66,7 +66,8 @@ struct FilesPutCommand: DataDirectoryCommand {
             It keeps modes, times and links, includes hidden files such as .git, and stores all of them or none. It \
             creates the session if there is none. The session must have no open run. It keeps a file that only the \
             workspace has changed since the last put or get with this directory. If both sides have changed a file, it \
-            names that file and stores nothing.
+            names that file and stores nothing. Of a directory, it leaves out the .env files that git does not track, \
+            and refuses credentials in .git/config.
 
             With --base and no --session, a directory replaces what the base has at --path, and a file is added to it.
             """)

@@ -4,6 +4,7 @@ import asyncio
 import json
 import os
 import random
+import subprocess
 import unittest
 from pathlib import Path
 
@@ -103,8 +104,11 @@ class Beginnings(BaseCase):
         async def main():
             async with mesh:
                 base = mesh.get_base("appender", "logs")
+                copy = self.directory({".env": "A=1", "a": "1"})
+                with self.assertWarnsRegex(UserWarning, r"\.env may hold secrets, and is left out"):
+                    self.assertEqual((await base.put(copy)).files, 1)
                 with self.assertWarnsRegex(UserWarning, r"can read \.env"):
-                    await base.put(self.directory({".env": "A=1"}))
+                    await base.put(copy / ".env")
                 await base.put(self.directory({"log": "a"}))
                 self.assertEqual(await mesh.call("appender", "b", session="s", base="logs"), "ab")
                 self.assertEqual((await mesh.get_base("appender").take("s")).files, 1)
@@ -166,14 +170,27 @@ class Privacy(BaseCase):
         agent = self.coder()
         harmless = {".env.example": "A=", ".git/config": "url = ssh://git@example.com/a\nurl = https://example.com/@a"}
         self.assertEqual(self.put_base(agent, harmless)["warnings"], [])
-        for path, text in (
-            ("app/.env.local", "A=hunter2"),
-            (".git/config", "\turl = https://ann:hunter2@example.com/a.git"),
-            (".git/modules/lib/config", "\textraHeader = Authorization: basic hunter2"),
+        self.succeed(self.files_command(agent, "put", self.directory(harmless), "--base", "b"))
+        for path, text, status in (
+            ("app/.env.local", "A=hunter2", 0),
+            (".git/config", "\turl = https://ann:hunter2@example.com/a.git", 1),
+            (".git/modules/lib/config", "\textraHeader = Authorization: basic hunter2", 1),
         ):
-            said = self.succeed(self.files_command(agent, "put", self.directory({path: text}), "--base", "b")).stderr
-            self.assertIn(path, said)
-            self.assertNotIn("hunter2", said)
+            result = self.files_command(agent, "put", self.directory({path: text, "a": "1"}), "--base", "b")
+            self.assertEqual(result.returncode, status, result.stderr)
+            for said in result.stderr, str(self.put_base(agent, {path: text})["warnings"]):
+                self.assertIn(path, said)
+                self.assertNotIn("hunter2", said)
+
+    def test_an_env_file_is_put_only_if_git_tracks_it_or_the_command_names_it(self):
+        agent, copy = self.coder(), self.directory({"app/.env": "A=1", "app/.env.test": "A=2", "app/prod.env": "A=3"})
+        for command in ("init", "-q"), ("add", "app/.env.test"):
+            subprocess.run(["git", "-C", copy, *command], check=True)
+        for target in ("--session", "s"), ("--base", "default"):
+            self.succeed(self.files_command(agent, "put", copy / "app", *target))
+        self.assertEqual([self.files(of_session(agent)), self.base_files(agent)], 2 * [{".env.test": "A=2"}])
+        self.succeed(self.files_command(agent, "put", copy / "app/.env", "--base", "default"))
+        self.assertEqual(self.base_files(agent), {".env": "A=1", ".env.test": "A=2"})
 
     def test_an_end_users_files_enter_no_base_and_their_erasure_leaves_it(self):
         agent = self.coder()

@@ -1,7 +1,7 @@
 internal import MeshWorkspaces
 
 /// Names the files of a base that may hold credentials. It never quotes them.
-enum CredentialWarnings {
+package enum CredentialWarnings {
     private static let countMax = 20
     private static let configBytesMax = 64 << 10
     private static let exampleEndings = [".example", ".sample", ".template", ".dist"]
@@ -20,12 +20,12 @@ enum CredentialWarnings {
         return (found.prefix(Self.countMax) + more).map { "everyone who may call \(agent) can read \($0)" }
     }
 
-    private static func isEnvironment(_ name: String) -> Bool {
-        name == ".env" || name.hasPrefix(".env.") && !Self.exampleEndings.contains { name.hasSuffix($0) }
+    package static func isEnvironment(_ name: String) -> Bool {
+        name.hasSuffix(".env") || name.hasPrefix(".env.") && !Self.exampleEndings.contains { name.hasSuffix($0) }
     }
 
     /// In a URL for HTTP, a token may also stand in place of the user's name.
-    private static func hasCredential(_ config: [UInt8]) -> Bool {
+    package static func hasCredential(_ config: [UInt8]) -> Bool {
         String(decoding: config, as: UTF8.self).lowercased().split(whereSeparator: \.isNewline).contains { line in
             let key = line.prefix { $0 != "=" }.filter { !$0.isWhitespace }
             let parts = line.split(separator: "/")

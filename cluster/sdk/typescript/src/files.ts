@@ -8,6 +8,7 @@ import type { BaseInfo, PutResult } from "./client/types.ts";
 import type { PathOptions, PutOptions, SessionWorkspace, Workspace } from "./client/workspace.ts";
 import { Comparison } from "./comparison.ts";
 import { sdkError } from "./errors.ts";
+import { leavesOut } from "./local-secrets.ts";
 import { checkOptions, text } from "./worker/options.ts";
 
 export interface KeepOptions {
@@ -21,7 +22,7 @@ export interface KeepOptions {
 
 /**
  * Puts the content of a directory, all or nothing, with modes, times, links and hidden files such as `.git`. It
- * follows no link inside the directory, and leaves out sockets, pipes and devices.
+ * follows no link inside the directory, and leaves out sockets, pipes, devices and untracked `.env` files.
  *
  * @example
  * await putDirectory(mesh.session("coder", "s1").workspace(), "./repo");
@@ -142,6 +143,7 @@ async function* membersIn(top: string, prefix: string): AsyncGenerator<Member> {
     const status = await fs.lstat(local);
     const member = { path, mode: status.mode, modified: status.mtimeMs / 1000, size: 0 };
     if (status.isFile()) {
+      if (await leavesOut(local, path)) continue;
       const content = { [Symbol.asyncIterator]: () => createReadStream(local)[Symbol.asyncIterator]() };
       yield { ...member, type: "file", size: status.size, content };
     } else if (status.isSymbolicLink()) {

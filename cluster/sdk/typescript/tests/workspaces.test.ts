@@ -263,7 +263,12 @@ test("new workspaces begin with a base, which is put, taken, listed and deleted"
   await fs.mkdir(`${scratch}/base`);
   await fs.writeFile(`${scratch}/base/.env`, "A=1");
   const base = mesh.base(coder, "shop");
-  assert.match((await putDirectory(base, `${scratch}/base`)).warnings?.[0] ?? "", /can read \.env/);
+  await fs.writeFile(`${scratch}/base/.env.example`, "A=");
+  assert.equal((await putDirectory(base, `${scratch}/base`)).files, 1);
+  await fs.mkdir(`${scratch}/base/.git`);
+  await fs.writeFile(`${scratch}/base/.git/config`, "url = https://ann:hunter2@example.com/a.git");
+  await assert.rejects(putDirectory(base, `${scratch}/base`), /config has credentials/);
+  assert.match((await base.put({ ".env": "A=1" })).warnings?.[0] ?? "", /can read \.env/);
   assert.equal((await base.put({ "a.txt": "one" })).files, 1);
   replies.push(edit("a.txt", "one", "two"));
   await mesh.call(coder, "Edit it.", { session: "based", base: "shop" });

@@ -123,7 +123,7 @@ declare module "node:fs/promises" {
     close(): Promise<void>;
   }>;
   export function readdir(path: string): Promise<string[]>;
-  export function readFile(path: string, encoding: "utf8"): Promise<string>;
+  export function readFile(path: string, encoding: "utf8" | "latin1"): Promise<string>;
   export function readlink(path: string): Promise<string>;
   export function realpath(path: string): Promise<string>;
   export function rename(from: string, to: string): Promise<void>;

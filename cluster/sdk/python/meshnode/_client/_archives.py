@@ -17,6 +17,7 @@ from typing import IO, cast
 
 from .._errors import InvalidInput, InvalidOutput, TooLarge
 from ._comparison import Comparison
+from ._local_secrets import leaves_out
 
 _PIECE_BYTES = 1 << 20
 _COUNT_MAX, _BYTES_MAX = 500_000, 8 << 30
@@ -36,6 +37,8 @@ def members(source: str) -> list[Member]:
         path, name = pending.pop()
         status, member = os.lstat(path), tarfile.TarInfo(name)
         if (kind := _TYPES.get(stat.S_IFMT(status.st_mode))) is None:
+            continue
+        if kind == tarfile.REGTYPE and path != top and leaves_out(path, name):
             continue
         if _INVALID_NAME.search(name):
             raise InvalidInput(f"a workspace cannot have the path {name!r}", hint="rename it")
