@@ -60,7 +60,10 @@ extension NodeAddress {
             return
         }
         if tokenFile != nil || environment["MESHNODE_API_KEY"]?.isEmpty == false {
-            warn("the token or API key is not used: without --node, commands use the Unix socket as an admin")
+            throw CommandFailure(
+                "a token or an API key is given, but no node; on the local socket the command would act as an admin",
+                hint: "give --node or set MESHNODE_NODE, or else leave out MESHNODE_API_KEY and --token-file",
+                status: .usage)
         }
         let isNamed = data != nil || environment["MESHNODE_DATA"] != nil
         let devNode = isNamed ? nil : DevRegistry(environment: environment).fallbackNode

@@ -51,6 +51,8 @@ class Keys(AccessCase):
         client = {"MESHNODE_NODE": self.url, "MESHNODE_API_KEY": new}
         self.succeed(self.mesh.command("agents", environment=client))
         self.refuse(self.mesh.command("apikey", "list", environment=client), 1, "these roles: admin")
+        local = {"MESHNODE_DATA": str(self.node.data), "MESHNODE_API_KEY": new}
+        self.refuse(self.mesh.command("apikey", "list", environment=local), 2, "MESHNODE_NODE")
         self.succeed(self.node.command("apikey", "revoke", "shop_1"))
         self.refuse(self.mesh.command("agents", environment=client), 1, "was revoked")
         self.refuse(self.node.command("apikey", "revoke", "nobody"), 4, "no API key")

@@ -25,6 +25,14 @@ def test_a_url_beats_the_data_directory(monkeypatch: pytest.MonkeyPatch, tmp_pat
         find_nodes("a,b,c")
 
 
+def test_a_key_without_a_node_finds_no_local_mesh(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("MESHNODE_NODE", raising=False)
+    monkeypatch.delenv("MESHNODE_DATA", raising=False)
+    monkeypatch.setenv("MESHNODE_API_KEY", "mnk_shop")
+    with pytest.raises(ValueError, match="set MESHNODE_NODE"):
+        find_nodes(None, None, None, None)
+
+
 def test_the_token_of_a_directory_goes_only_to_its_node(tmp_path: Path) -> None:
     (tmp_path / "addresses.json").write_text(json.dumps({"http": "0.0.0.0:7950"}))
     (tmp_path / "admin.token").write_text("secret\n")

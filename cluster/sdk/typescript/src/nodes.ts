@@ -64,6 +64,9 @@ function namedNodes(options: NodeOptions): NodeAddress[] {
   const data = options.data ?? (variables.MESHNODE_DATA || undefined);
   if (urls === undefined) {
     if (typeof process === "undefined") throw new TypeError('a browser must name a node: { url: "https://HOST" }');
+    if (data === undefined && options.token === undefined && variables.MESHNODE_API_KEY) {
+      throw new TypeError("a key is given, but no node; set MESHNODE_NODE, or remove the key to be a local admin");
+    }
     const directories = data === undefined ? defaultDirectories() : [data, ...devSiblings(data)];
     return directories.flatMap(nodeIn).map((node) => ({ url: node.url, token: options.token ?? node.token }));
   }

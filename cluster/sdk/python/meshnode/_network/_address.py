@@ -61,6 +61,8 @@ def _named_nodes(
     named_data = data or os.environ.get("MESHNODE_DATA")
     directory = Path(named_data or _default_directory())
     if not nodes:
+        if not named_data and (token or os.environ.get("MESHNODE_API_KEY")):
+            raise ValueError("a key is given, but no node; set MESHNODE_NODE, or remove the key to be a local admin")
         directories = [directory, *_dev_siblings(directory)] if named_data else _dev_nodes() or [directory]
         return [Address(socket=str(each / "api.sock")) for each in directories]
     names = [name.strip() for name in (nodes.split(",") if isinstance(nodes, str) else nodes) if name.strip()]
