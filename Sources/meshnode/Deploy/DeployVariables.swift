@@ -35,7 +35,10 @@ struct DeployVariables {
             case (false, true, _):
                 let value = taken.contains(use.name) ? "this shell's value" : "its default, not this shell's value"
                 warn("\(subject), and gets \(value); \(fix)")
-            case (false, false, false): warn("\(subject), which is empty; \(fix)")
+            case (false, false, false):
+                throw CommandFailure(
+                    "\(subject), which is not set",
+                    hint: "set it in the file, or write ${\(use.name):-} if it may be empty", status: .usage)
             }
         }
         for name in file.variables.keys.sorted() where Self.isOfNodes(name) {

@@ -68,7 +68,7 @@ struct LocalProject {
     }
 
     /// A `kind: Worker` whose command names a file replaces the worker that was found for that file.
-    private func workers(beside definitions: [ActorDefinition], settings: JSONObject) -> [ProjectSource.Worker] {
+    private func workers(beside definitions: [ActorDefinition], settings: JSONObject) throws -> [ProjectSource.Worker] {
         let declared = definitions.filter(\.isProjectWorker).map {
             ProjectSource.Worker(name: ActorDefinition.name(inKey: $0.name), spec: $0.json?["spec"] ?? .null)
         }
@@ -76,7 +76,11 @@ struct LocalProject {
         let paths = self.archive.files.union(self.archive.directories)
         let (found, skipped) = DevProject(directory: self.directory, only: paths).plan
         for file in skipped {
-            warn(printable("\(file) will not run: its directory is not a package; add an __init__.py"))
+            let module: String = file.dropLast(".py".count).split(separator: "/").joined(separator: ".")
+            if named.contains(where: { $0.contains(file) || $0.contains(module) }) { continue }
+            throw CommandFailure(
+                "\(file) would not run, because its directory is not a package",
+                hint: "add an __init__.py, or list the file under exclude in \(DeploySettings.file)", status: .usage)
         }
         let others = found.filter { worker in !worker.targets.allSatisfy { named.contains($0.trimmingPrefix("./")) } }
         return declared

@@ -25,14 +25,19 @@ struct PackageSources {
         try self.checkNode()
         if !isLocked { self.warnOfOuterLock(["uv.lock", "poetry.lock"], for: "pyproject.toml") }
         self.warnOfOuterLock(["package-lock.json", "pnpm-lock.yaml", "yarn.lock"], for: "package.json")
-        let lists = self.files.filter { $0.contains("requirements") && $0.hasSuffix(".txt") }.map(self.deployed)
-        guard !isLocked,
-            self.variables["PIP_EXTRA_INDEX_URL"] != nil
-                || lists.flatMap(PackageLists.lines).contains(where: { $0.hasPrefix("--extra-index-url") })
-        else { return }
-        warn(
+        let hasList = self.files.contains("requirements.txt")
+        guard !isLocked, hasList || self.files.contains("pyproject.toml") && !self.files.contains("poetry.lock") else {
+            return
+        }
+        let indexes = PythonIndexes(
+            settings: IndexSettings(TOMLValues(""), table: ""),
+            lines: PackageLists.requirements("requirements.txt", read: self.deployed), variables: self.variables,
+            locked: [])
+        guard indexes.areRivals else { return }
+        throw CommandFailure(
             "with --extra-index-url or PIP_EXTRA_INDEX_URL, pip takes a package from whichever index has the highest "
-                + "version; name one index with --index-url, pin hashes, or deploy a uv.lock")
+                + "version, which may be a stranger's",
+            hint: "name one index with --index-url, pin hashes, or deploy a uv.lock", status: .usage)
     }
 
     /// Whether the files above the project name a source of its Python packages.

@@ -11,6 +11,7 @@ struct PythonIndexes {
     private var equal: [String]
     private let hasHashes: Bool
     private let hasNoIndex: Bool
+    private let hasExtraIndex: Bool
 
     /// - Parameter locked: the sources of a lock's tool.
     init(settings: IndexSettings, lines: [String], variables: [String: String], locked: [String]) {
@@ -33,7 +34,12 @@ struct PythonIndexes {
         let words = lines.flatMap { $0.split(whereSeparator: \.isWhitespace).prefix { !$0.hasPrefix("#") } }
         self.hasHashes = words.contains { $0.hasPrefix("--hash") }
         self.hasNoIndex = words.contains("--no-index")
+        self.hasExtraIndex =
+            !given("PIP_EXTRA_INDEX_URL").isEmpty || current.contains { $0.name == "--extra-index-url" }
     }
+
+    /// Whether pip would take a package from whichever of several indexes has the highest version.
+    var areRivals: Bool { self.hasExtraIndex && !self.hasHashes && !self.hasNoIndex }
 
     /// The indexes of these settings whose packages a node could take from another index.
     func unused(of named: IndexSettings) -> [String] {

@@ -75,6 +75,7 @@ class Contents(ProjectCase):
         self.write({f"data/{number}": "" for number in range(5_000)})
         flags = "--env-file", self.project.parent / "live.env"
         shell = {"HOST": "staging", "NUMBER": "7", "LEVEL": "debug"}
+        self.refuse(self.run_deploy(self.project, *flags), 2, "BUILD uses ${NUMBER}, which is not set")
         said = self.succeed(self.run_deploy(self.project, *flags, **shell)).stderr
         self.assertIn("BUILD uses ${NUMBER}, and gets this shell's value", said)
         self.refuse(self.run_deploy(self.project, *flags, "--from-shell", "NUMBER"), 2, "this shell does not set")
@@ -161,6 +162,13 @@ class Contents(ProjectCase):
         self.project = self.mesh.folder / "0"
         self.write({"libs/b/pyproject.toml": "project.name = 'other'", "shop/pyproject.toml": PYPROJECT + "["})
         self.assertIn("the installer", self.run_deploy(self.project / "shop").stderr)
+
+    def test_a_file_that_would_not_run_and_an_extra_index_are_refused(self) -> None:
+        self.fail_to_deploy(
+            {"shop.py": agent("shop"), "jobs/mail.py": agent("mail")}, "jobs/mail.py would not", status=2
+        )
+        files = {"meshnode.deploy.yaml": "exclude: [jobs]", "requirements.txt": f"--extra-index-url {INDEX}\nbilling"}
+        self.fail_to_deploy(files, "highest version", "pin hashes", status=2)
 
     def test_only_a_setting_that_the_installer_uses_names_an_index(self) -> None:
         outer = {"uv.toml": f'[[index]]\nurl = "{INDEX}"\ndefault = true'}
