@@ -41,12 +41,20 @@ class WithTools(LayoutCase):
             self.lay_out(files, command)
             self.assertEqual(self.deployed()[0]["python"], "3.10")
 
+    def test_a_stale_lock_or_a_missing_python_fails_the_deploy(self) -> None:
+        uv = project("tax") + UV_INDEX.replace("URL", self.indexes.url)
+        for after, cause in (
+            ({"pyproject.toml": uv.replace("'tax'", "'tax', 'pdf'")}, "in pdf; run 'uv lock'"),
+            ({".python-version": "3.99"}, "asks for 3.99"),
+            ({"pyproject.toml": uv.replace(">=3.10", ">=3.99")}, "requires Python >=3.99"),
+        ):
+            with self.subTest(cause):
+                self.lay_out({"pyproject.toml": uv}, "uv lock")
+                self.fail_to_deploy(after, cause, "is not deployed")
+
     def test_what_cannot_be_obeyed_deploys_with_a_warning(self) -> None:
         uv, poetry = project("tax") + UV_INDEX, project("tax") + NO_PACKAGE + POETRY
         for before, command, after, warning in (
-            (uv, "uv lock", {"pyproject.toml": uv.replace("'tax'", "'tax', 'pdf'")}, "in pdf; run 'uv lock'"),
-            (uv, "uv lock", {".python-version": "3.99"}, "asks for 3.99"),
-            (uv, "uv lock", {"pyproject.toml": uv.replace(">=3.10", ">=3.99")}, "requires Python >=3.99"),
             (poetry, "poetry lock", {"pyproject.toml": poetry.replace("'tax'", "'tax>0'")}, "poetry lock"),
             (uv, "uv lock", {"pyproject.toml": uv + UV_INDEX.replace("team", "new")}, "from the project's index"),
             (uv, "", {"pdm.lock": ""}, "pdm.lock is not obeyed"),
@@ -148,9 +156,7 @@ class Node(LayoutCase):
 
         stale = self.manifest | {"dependencies": {"billing": "1.1.0"}}
         for self.project in projects[2:]:
-            self.write({"package.json": json.dumps(stale)})
-            found, said = self.deployed()
-            self.assertEqual((found, "does not match package.json" in said), ({"billing": "1.1.0"}, True), said)
+            self.fail_to_deploy({"package.json": json.dumps(stale)}, "does not match package.json")
 
     def test_a_script_that_pnpm_skips_is_named(self) -> None:
         self.indexes.publish_for_node("billing", "1.1.0", scripts={"install": "true"})
@@ -164,15 +170,12 @@ class Node(LayoutCase):
         self.indexes.publish_for_node("billing", "1.1.0")
         manifest = {"package.json": json.dumps({"type": "module", "dependencies": {"billing": "^1"}})}
         agent = {"agent.ts": NODE_AGENT.replace("enum Name { Packages = ", "const Name = { Packages: ")}
-        # This lock is stale, so pnpm chooses the version.
+        # This lock is stale, so pnpm would choose the version.
         lock = {"pnpm-lock.yaml": "lockfileVersion: '9.0'\nimporters:\n  .: {}\n"}
-        for files in (
-            {".npmrc": "\ufeffregistry = URL/team-npm/ # not //registry.npmjs.org\r\n"},
-            lock | {"pnpm-workspace.yaml": "registries:\n  default: URL/team-npm/\n"},
-        ):
-            with self.subTest(files):
-                self.lay_out(manifest | agent | files)
-                self.assertEqual(self.deployed()[0], {"billing": "1.0.0"})
+        self.lay_out(manifest | agent | {".npmrc": "\ufeffregistry = URL/team-npm/ # not //registry.npmjs.org\r\n"})
+        self.assertEqual(self.deployed()[0], {"billing": "1.0.0"})
+        self.lay_out(manifest | agent | lock | {"pnpm-workspace.yaml": "registries:\n  default: URL/team-npm/\n"})
+        self.fail_to_deploy({}, "pnpm-lock.yaml does not match package.json")
 
         # pnpm ignores a whole file in which a variable is not set.
         self.lay_out(manifest | agent | lock | {".npmrc": "@team:registry=URL/team-npm/\n//a/:_authToken=${UNSET}"})

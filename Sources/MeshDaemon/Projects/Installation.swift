@@ -16,6 +16,8 @@ struct Installation: Sendable {
     /// What the installers tell the person who deploys. A line that begins with `warning` is one.
     static let notesFile = "/.meshnode-notes"
     static let warning = "warning: "
+    /// Begins a note that the project gets other packages or another Python than it asks for.
+    static let mismatch = "mismatch: "
 
     private static let pythonFiles = ["requirements.txt", "pyproject.toml"]
     private static let mark = "/.meshnode-installed"

@@ -12,6 +12,8 @@ struct InstallerNotes {
         }
     }
 
+    var hasMismatch: Bool { self.nodes.keys.contains { $0.hasPrefix(Installation.mismatch) } }
+
     /// A failure has no warnings, so it gets them as lines.
     func added(to progress: SwitchProgress) -> SwitchProgress {
         guard progress.state != .waiting else { return progress }

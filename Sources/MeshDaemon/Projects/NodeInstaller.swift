@@ -71,7 +71,7 @@ struct NodeInstaller {
         try await self.resolve(loose)
         return [
             note,
-            Installation.warning
+            Installation.mismatch
                 + "\(lock) does not match package.json, so each node chooses some versions itself; run '\(tool) install'",
         ]
     }

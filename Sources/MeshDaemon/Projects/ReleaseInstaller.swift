@@ -180,8 +180,9 @@ actor ReleaseInstaller: ReleaseHost {
                 let variables = (try? await self.variables(of: release)) ?? [:]
                 try await Secrets.within(release) { try await installation.install(plan, variables: variables) }
                 // No command is watching a repair, or a node that has joined later.
-                for note in self.notes(of: release) where note.hasPrefix(Installation.warning) {
-                    let text = String(note.dropFirst(Installation.warning.count))
+                for note in self.notes(of: release)
+                where note.hasPrefix(Installation.warning) || note.hasPrefix(Installation.mismatch) {
+                    let text = String(note.trimmingPrefix(Installation.warning))
                     self.logger.warning(
                         "installed with a warning", metadata: ["version": "\(release)", "note": "\(text)"])
                 }

@@ -80,6 +80,9 @@ private struct Rollout {
             case .installed?, nil: break
             }
         }
+        if notes.hasMismatch, !self.change.isRollback {
+            return notes.added(to: SwitchProgress(.failed, ["the nodes cannot install what the project asks for"]))
+        }
         let hellos = (0..<self.version.workers).compactMap { index in
             answers.flatMap(\.hellos).first { $0.release?.worker == index }
         }

@@ -166,7 +166,7 @@ def test_a_lock_must_have_the_source_that_is_named(line: str, entry: str, locked
 @pytest.mark.parametrize(
     ("needs", "differing"), [(["Tax>=1", "meshnode"], ""), (["tax", "pdf"], "pdf"), (["tax>=2"], "tax")]
 )
-def test_a_lock_that_is_stale_for_a_sibling_gets_a_warning(needs: list[str], differing: str) -> None:
+def test_a_lock_that_is_stale_for_a_sibling_is_a_mismatch(needs: list[str], differing: str) -> None:
     Path("lib").mkdir()
     Path("lib/pyproject.toml").write_text(f'[project]\nname = "billing"\ndependencies = {needs}')
     Path("pyproject.toml").write_text(PROJECT + "[tool.uv.sources]\nbilling = {workspace = true}")
@@ -179,7 +179,10 @@ def test_a_lock_that_is_stale_for_a_sibling_gets_a_warning(needs: list[str], dif
     )
     settings = read_toml(Path("pyproject.toml"))
     assert LockedDependencies(UvLock(Path(), settings), settings, [], Python(sys.executable, (3, 11))).missing == []
-    assert re.findall(r"does not match lib/pyproject.toml in (\w+),", "\n".join(notes)) == differing.split()
+    assert (
+        re.findall(r"mismatch: uv.lock does not match lib/pyproject.toml in (\w+),", "\n".join(notes))
+        == differing.split()
+    )
 
 
 def test_requirements_beside_the_lock_of_poetry_are_installed_as_before() -> None:

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from meshnode._install._support import attempt, digest, excerpt, warn
+from meshnode._install._support import attempt, digest, excerpt, mismatch, warn
 
 Version = tuple[int, ...]
 OLDEST = (3, 10)
@@ -106,7 +106,8 @@ def choose(settings: dict[str, Any], root: Path, uv: str | None, tools: Path) ->
         python = best()
     if not all(rank(python)) or (words and not found):
         asked = f".python-version asks for {words[0]}" if rank(python)[0] else f"the project requires Python {required}"
-        warn(
+        report = warn if all(rank(python)[:2]) else mismatch
+        report(
             f"{asked}, but it gets Python {'.'.join(map(str, python.version))}; "
             "install that version with its module venv on the node, as python3.N in the daemon's PATH, "
             "or change what the project asks for"

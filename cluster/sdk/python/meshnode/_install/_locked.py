@@ -22,6 +22,7 @@ from meshnode._install._support import (
     address,
     digest,
     excerpt,
+    mismatch,
     name_of,
     notes,
     read_toml,
@@ -101,7 +102,7 @@ class LockedDependencies:
         differing = gained | (lock.names() - names - {"meshnode"} if self.own else set())
         differing |= {name_of(line) for line in self.own if self._has_other_version(line)}
         if differing:
-            warn(f"{lock.file.name} does not match {PYPROJECT} in {', '.join(sorted(differing))}; {fix}")
+            mismatch(f"{lock.file.name} does not match {PYPROJECT} in {', '.join(sorted(differing))}; {fix}")
         return [line for line in self.own if name_of(line) in gained]
 
     def _has_other_version(self, line: str) -> bool:
@@ -110,7 +111,7 @@ class LockedDependencies:
         return bool(versions) and ";" not in line and not any(satisfies(release(each), specifier) for each in versions)
 
     def _check_siblings(self, lock: UvLock) -> None:
-        """Only warns. What a sibling has gained may come from a source of its own, so no index is asked for it."""
+        """What a sibling has gained may come from a source of its own, so no index is asked for it."""
         for package in self.possible:
             place = package["source"].get("editable") or package["source"].get("directory")
             if not place or place.startswith(("/", "..")):
@@ -119,7 +120,7 @@ class LockedDependencies:
             differing = {name_of(line) for line in lines} - {each["name"] for each in requirements_of(package)}
             differing |= {name_of(line) for line in lines if self._has_other_version(line)} - lock.overridden
             if names := ", ".join(sorted(differing - {package["name"]})):
-                warn(
+                mismatch(
                     f"{lock.file.name} does not match {place}/{PYPROJECT} in {names}, "
                     "and the node installs only what the lock has; run 'uv lock'"
                 )

@@ -25,6 +25,11 @@ def warn(text: str) -> None:
     notes.append("warning: " + " ".join(text.split()))
 
 
+def mismatch(text: str) -> None:
+    """The project gets something else than it asks for. That fails a deploy, but no repair or rollback."""
+    notes.append("mismatch: " + text)
+
+
 def excerpt(output: str) -> str:
     """The end of a tool's output, without the values of variables, since other projects may share a note."""
     for name, value in sorted(os.environ.items(), key=lambda pair: -len(pair[1])):
