@@ -11,7 +11,7 @@ struct UsersCommand: AsyncParsableCommand {
 struct UsersEraseCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "erase", abstract: "Erase an end user's runs, sessions, files and memory.",
-        discussion: "Open runs are canceled. If the command fails or is interrupted, repeat it.")
+        discussion: "Open runs are canceled. If the command is interrupted, repeat it. Without data, it exits with 4.")
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var directory: DataDirectoryOptions
@@ -27,9 +27,10 @@ struct UsersEraseCommand: DataDirectoryCommand {
             erasure in
             for line in Self.lines(of: erasure) { printLine(printable(line)) }
         }
-        let isEmpty = erasure.runs + erasure.sessions == 0 && erasure.memories.isEmpty
-        guard isEmpty, self.owner == nil, !erasure.otherOwners.isEmpty else { return }
-        throw CommandFailure("nothing was erased, since only other owners have this user", hint: "add --owner")
+        if self.owner == nil, !erasure.otherOwners.isEmpty {
+            throw CommandFailure("other owners still have a user of this name", hint: "name one with --owner")
+        }
+        guard erasure.found else { throw ExitCode(ExitStatus.notFound.rawValue) }
     }
 
     private static func lines(of erasure: Erasure) -> [String] {

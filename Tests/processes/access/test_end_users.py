@@ -226,7 +226,10 @@ class EndUsers(AccessCase):
         self.assertEqual((erased["runs"], erased["other_owners"]), (1, []))
         self.get(f"/v1/runs/{runs[1]}")
         self.request("DELETE", f"{path}?owner=misspelled", status=404)
-        self.refuse(self.node.command("users", "erase", self.ann), 1, "only other owners have this user")
+        self.ask(agent, user=self.ann)
+        for said in "Erased 1 run", "Found no data":
+            self.refuse(result := self.node.command("users", "erase", self.ann), 1, "other owners still have")
+            self.assertIn(said, result.stdout)
         self.request("DELETE", f"{path}?owner={self.name_of(second)}")
         [entry] = self.get(f"/v1/audit?action=user&subject={self.name_of(second)}")["entries"]
         details = {"runs": 1, "sessions": 1, "complete": True}

@@ -444,7 +444,8 @@ class Matrix(AccessCase):
         command = "users", "erase", "eve", "--owner", self.name_of(shop)
         self.assertIn("Erased 3 runs", self.succeed(self.node.command(*command)).stdout)
         self.assertEqual(self.listed(f"agent={agent}"), [])
-        self.assertIn("Found no data of 'eve'", self.succeed(self.node.command(*command)).stdout)
+        self.refuse(repeated := self.node.command(*command), 4)
+        self.assertIn("Found no data of 'eve'", repeated.stdout)
 
     def test_every_route_that_changes_something_is_audited_or_known_as_traffic(self):
         changing = [each for each in self.get("/v1/routes")["routes"] if each["method"] != "GET"]
