@@ -143,6 +143,10 @@ public struct RunRoutes: RouteGroup {
             filter, answeringAs: [request.credential.caller] + request.credential.added, after: query["after"],
             limit: limit, isBrief: isBrief)
         list.runs = list.runs.map { isBrief ? $0.brief : $0.abridged(to: steps) }
+        if isBrief, list.next == nil {
+            let retention = self.engine.shortestRetention(of: filter.agent, for: request.caller)
+            list.retentionSeconds = Int(retention.components.seconds)
+        }
         return .json(list)
     }
 

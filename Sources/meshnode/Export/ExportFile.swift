@@ -19,8 +19,12 @@ struct ExportCursor: Codable, Sendable {
     var tail = ""
     /// An export may have written more than `bytes`, and was killed if it is not running.
     var isWriting = false
+    /// When the last export that was completed began.
+    var listed: UInt64?
 
-    private enum CodingKeys: String, CodingKey { case filter, since, newest, recent, open, bytes, tail, isWriting }
+    private enum CodingKeys: String, CodingKey {
+        case filter, since, newest, recent, open, bytes, tail, isWriting, listed
+    }
 
     mutating func pass(_ run: String, created: UInt64) {
         (self.recent[run], self.newest) = (created, max(self.newest, created))

@@ -17,6 +17,8 @@ struct RunExport {
         var open = 0
         /// Deleted since they were listed, or since the last export found them open.
         var gone = 0
+        /// True if runs may have begun and expired since the last export, and otherwise absent.
+        var late: Bool?
     }
 
     /// A start may appear in the list a moment after later ones, so each export lists this much of the last one again.
@@ -36,7 +38,13 @@ struct RunExport {
         if cursor.newest == 0, let since = self.filter.parameters.first(where: { $0.name == "since" }) {
             cursor.since = try UsageQuery.time(since.value, named: "since", now: wallClock())
         }
-        let new = try await self.list(after: cursor)
+        let began = wallClock()
+        let (new, retentionSeconds) = try await self.list(after: cursor)
+        if let last = cursor.listed, let retentionSeconds, self.filter.until == nil,
+            last + UInt64(clamping: retentionSeconds) * 1_000 < began
+        {
+            outcome.late = true
+        }
         let runs = cursor.open.map { (id: $0, created: UInt64?.none, isOpen: false) } + new
         var open = Set(cursor.open)
         for start in stride(from: 0, to: runs.count, by: Self.runsAtOnce) {
@@ -64,12 +72,16 @@ struct RunExport {
             cursor.recent = cursor.recent.filter { $0.value + 2 * Self.overlapMilliseconds >= cursor.newest }
             try self.file?.save(cursor)
         }
+        cursor.listed = began
+        try self.file?.save(cursor)
         outcome.open = open.count
         return outcome
     }
 
-    /// The runs that the cursor has not passed, the oldest first.
-    private func list(after cursor: ExportCursor) async throws -> [(id: String, created: UInt64?, isOpen: Bool)] {
+    /// The runs that the cursor has not passed, the oldest first, and for how long the mesh keeps such runs.
+    private func list(after cursor: ExportCursor) async throws -> (
+        runs: [(id: String, created: UInt64?, isOpen: Bool)], retentionSeconds: Int?
+    ) {
         // The status and the version of an open run may still change.
         var filter = self.filter
         filter.status = nil
@@ -80,6 +92,7 @@ struct RunExport {
         let path = filter.path("/v1/runs", [])
         var runs = [(id: String, created: UInt64?, isOpen: Bool)]()
         var position = String?.none
+        var retentionSeconds = Int?.none
         repeat {
             let page = try await self.node.runs(at: path, after: position, limit: 500, isBrief: true)
             for run in page.runs {
@@ -87,8 +100,9 @@ struct RunExport {
                 if cursor.recent[run.id] != created { runs.append((run.id, created, !run.status.isFinal)) }
             }
             position = page.next
+            retentionSeconds = page.retentionSeconds
         } while position != nil
-        return runs.reversed()
+        return (Array(runs.reversed()), retentionSeconds)
     }
 
     private struct Part: Sendable {

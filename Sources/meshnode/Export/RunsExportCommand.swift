@@ -50,12 +50,16 @@ struct RunsExportCommand: DataDirectoryCommand {
         if file.map({ $0.cursor.newest == 0 }) ?? (result.exported + result.open == 0) {
             warn("no run matches; check the filter, and note that only an observer or an admin sees the runs of others")
         }
-        if result.gone > 0 {
-            warn(
-                "\(counted(result.gone, "run was", "runs were")) deleted before the export; export more often than runs expire"
-            )
-        }
-        guard let file else { return }
+        if let file { try self.show(result, of: file) }
+        guard result.gone > 0 || result.late == true else { return }
+        let loss: String =
+            result.gone > 0
+            ? "\(counted(result.gone, "run was", "runs were")) deleted before the export"
+            : "the last export is older than the retention, so runs that have expired since may be missing"
+        throw CommandFailure(loss, hint: "all others were exported; export more often than runs expire")
+    }
+
+    private func show(_ result: RunExport.Outcome, of file: ExportFile) throws {
         try self.output.show(result) {
             let open =
                 result.open == 0

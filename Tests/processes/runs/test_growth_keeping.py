@@ -99,6 +99,13 @@ class Keeping(GrowthCase):
         for flags in ["--search", "x"], ["--stalled"], ["--status", "running"]:
             self.refuse(self.node.command("runs", "export", *flags), 2)
 
+    def test_an_export_fails_if_runs_may_have_expired_since_the_last_one(self) -> None:
+        flow, file = self.flow(ECHO, retention={"runs": "1s"}), self.mesh.folder / "expired.jsonl"
+        command = ("runs", "export", "--agent", flow, "--output", file)
+        self.cli(*command)
+        self.wait_gone(f"/v1/runs/{self.ask(flow)['id']}")
+        self.refuse(self.node.command(*command), 1, "export more often than runs expire")
+
     def test_a_killed_export_continues_with_each_run_once(self) -> None:
         leaf, file = self.flow(ECHO), self.mesh.folder / "killed.jsonl"
         self.ask(self.flow({"each": leaf}), list(range(40)))

@@ -8,6 +8,13 @@ package struct RunList: Codable, Sendable {
     package var runs: [RunView]
     /// The value of `after` for the next page; nil after the last one. A page may be short and still have a next one.
     @Nullable package var next: String?
+    /// The shortest retention among the agents of the list. Only the last page of a brief list has it.
+    package var retentionSeconds: Int?
+
+    private enum CodingKeys: String, CodingKey {
+        case runs, next
+        case retentionSeconds = "retention_s"
+    }
 
     /// Whether the text has the form of a `next`.
     package static func isCursor(_ text: String) -> Bool { Int(text) ?? -1 >= 0 || RunIndex.isPosition(text) }

@@ -276,7 +276,10 @@ paths:
               schema:
                 type: object
                 required: [runs, next]
-                properties: {runs: {type: array, items: {$ref: '#/components/schemas/Run'}}, next: {type: [string, 'null']}}
+                properties:
+                  runs: {type: array, items: {$ref: '#/components/schemas/Run'}}
+                  next: {type: [string, 'null']}
+                  retention_s: {type: integer, description: The shortest retention among the list's agents. Only the last page of a brief list has it.}
         default: *error
   /v1/agents/{name}/evaluate:
     parameters: [{$ref: '#/components/parameters/Name'}]

@@ -62,6 +62,21 @@ extension Engine {
         return agent?.retention.runs
             ?? max(self.settings.retention, run.parent.flatMap { self.agent($0.agent)?.retention.runs } ?? .zero)
     }
+
+    /// For how long the ended runs of this agent are kept, or at least those of each agent that the caller sees.
+    package func shortestRetention(of agent: String?, for caller: Caller) -> Duration {
+        let usual = self.settings.retention
+        var all: [Duration] = []
+        for entry in self.mesh.allDefinitions.entries where entry.name.hasPrefix(AgentCatalog.key(of: "")) {
+            let name = ActorDefinition.name(inKey: entry.name)
+            guard agent == nil || agent == name, let definition = entry.definition,
+                caller.sees(namespace: definition.team)
+            else { continue }
+            let own: Duration? = definition.namesRetention ? self.agent(name)?.retention.runs : nil
+            all.append(own ?? usual)
+        }
+        return all.min() ?? usual
+    }
 }
 
 extension ActorDefinition {
