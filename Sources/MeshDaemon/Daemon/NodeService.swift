@@ -76,6 +76,7 @@ struct NodeService: NodeControl {
                     + (self.absenceWarnings(roster) + self.partitionWarnings(roster, troubles)).map(\.description)),
             members: views)
         if self.runtime.isPaused { status.mesh.paused = true }
+        if self.runtime.isWithoutQuorum { status.mesh.quorum = false }
         if !failing.isEmpty { status.mesh.failing = Set(failing.map(\.key)).sorted() }
         return status
     }

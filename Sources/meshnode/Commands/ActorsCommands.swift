@@ -30,8 +30,8 @@ struct ActorsListCommand: DataDirectoryCommand {
             let stuck = view.actors.count { $0.stuck != nil }
             if !self.stuck, stuck > 0 { warn("\(counted(stuck, "actor is", "actors are")) stuck; --stuck says why") }
             warn(ofSilent: view.missing, "their actors are missing")
-            warn(ofLeaderless: view.leaderless)
         }
+        try requireWholeList(leaderless: view.leaderless)
     }
 
     private static func table(of actors: [ActorView]) -> Table {

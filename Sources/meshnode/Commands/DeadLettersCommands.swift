@@ -32,7 +32,8 @@ struct DeadLettersListCommand: DataDirectoryCommand {
     func run() async throws {
         var query = "/v1/deadletters?limit=\(self.limit)&prefix=\(percentEncoded(self.prefix))"
         if let after = self.after { query += "&after=\(percentEncoded(after))" }
-        try await self.printResponse(DeadLettersView.self, query) { self.print($0) }
+        let view = try await self.printResponse(DeadLettersView.self, query) { self.print($0) }
+        try requireWholeList(leaderless: view.leaderless)
     }
 
     private func print(_ view: DeadLettersView) {
@@ -49,7 +50,6 @@ struct DeadLettersListCommand: DataDirectoryCommand {
         printLine(table.text(width: Terminal.width, color: Terminal.hasColor))
         if let next = view.next { warn("there may be more: --after \(next)") }
         warn(ofSilent: view.missing, "the partitions they lead are missing")
-        warn(ofLeaderless: view.leaderless)
     }
 }
 
@@ -127,8 +127,8 @@ extension DeadLetterActCommand {
                 "skipped the dead letters of \(counted(view.leaderless, "partition")) without a leader",
                 hint: "check them with 'meshnode partitions --lacking', then run the command again")
         }
-        guard self.prefix != nil || refused.isEmpty else { throw ExitCode(ExitStatus.failed.rawValue) }
-        guard self.prefix != nil || !view.done.isEmpty else { throw ExitCode(ExitStatus.notFound.rawValue) }
+        guard refused.isEmpty, !view.more else { throw ExitCode(ExitStatus.failed.rawValue) }
+        guard self.prefix != nil || view.absent.isEmpty else { throw ExitCode(ExitStatus.notFound.rawValue) }
     }
 }
 

@@ -83,7 +83,7 @@ struct ScheduleListCommand: DataDirectoryCommand, ScheduleClient {
         }
         if names.count > Self.countMax { warn("only the first \(Self.countMax) are listed") }
         warn(ofSilent: actors.missing, "what they lead is missing")
-        warn(ofLeaderless: actors.leaderless)
+        try requireWholeList(leaderless: actors.leaderless)
     }
 
     /// A caller with a namespace may not ask the schedules' actors.

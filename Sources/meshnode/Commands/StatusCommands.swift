@@ -47,12 +47,15 @@ struct StatusCommand: DataDirectoryCommand {
     private func show(_ node: NodeAPI) async throws {
         do {
             var (view, bytes) = try await node.decoded(StatusView.self, "/v1/status")
-            if self.output.isText { view.node.warnings += await Self.runWarnings(at: node) }
+            let further = await Self.runWarnings(at: node)
+            view.node.warnings += further
+            if !further.isEmpty { bytes = try Self.replacingWarnings(in: bytes, with: view.node.warnings) }
             let text = {
                 self.clear()
                 printLine(StatusText.status(view, isWide: self.wide, width: Terminal.width, color: Terminal.hasColor))
             }
             self.watch ? try self.output.showNext(bytes, text: text) : try self.output.show(bytes, text: text)
+            if view.mesh.quorum == false, !self.watch { throw CommandFailure("this node reaches no quorum") }
         } catch let failure as CommandFailure where self.watch && failure.isAbsence {
             // A watcher outlives the restart of its node.
             self.clear()
@@ -65,6 +68,15 @@ struct StatusCommand: DataDirectoryCommand {
         async let versions = try? node.decoded(VersionList.self, "/v1/versions", timeout: .seconds(1)).value
         async let workers = try? node.decoded(WorkerList.self, "/v1/workers", timeout: .seconds(1)).value
         return await (versions?.warnings ?? []) + (workers?.warnings ?? [])
+    }
+
+    /// Encoding the view again would drop the nulls, and the fields of a newer node.
+    private static func replacingWarnings(in bytes: [UInt8], with warnings: [String]) throws -> [UInt8] {
+        var status: JSONObject = try JSON.decode(JSONValue.self, from: bytes).object ?? [:]
+        var node: JSONObject = status["node"]?.object ?? [:]
+        node["warnings"] = JSONValue.array(warnings.map(JSONValue.string))
+        status["node"] = JSONValue.object(node)
+        return JSON.encode(JSONValue.object(status))
     }
 
     private func clear() {
@@ -103,12 +115,12 @@ func warn(ofSilent members: [String], _ consequence: String) {
     warn("no answer in time from \(printable(members.joined(separator: ", "))): \(consequence)")
 }
 
-/// A list lacks what lies in these partitions.
-func warn(ofLeaderless count: Int) {
+/// Fails a list that lacks what lies in these partitions. Call it after printing the list.
+func requireWholeList(leaderless count: Int) throws {
     guard count > 0 else { return }
-    warn(
-        "\(count) partitions have no reachable leader, so their actors are missing: 'meshnode partitions "
-            + "--lacking' shows why")
+    throw CommandFailure(
+        "\(count) partitions have no reachable leader, so their actors are missing",
+        hint: "try again, or see why with 'meshnode partitions --lacking'")
 }
 
 struct LeaveCommand: DataDirectoryCommand {

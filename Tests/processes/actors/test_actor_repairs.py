@@ -124,7 +124,8 @@ class Repairs(AccessCase):
         self.node.wait_until("the payer has its refund", lambda: self.balance("/accounts/payer") == 7)
         [letter] = self.get("/v1/deadletters?prefix=/accounts/payee")["dead_letters"]
         self.assertRegex(self.cli("deadletters", "show", letter["id"]), "method +fail\nreplay +not possible")
-        self.refuse(self.node.command("deadletters", "replay", letter["id"]), 1, "its sender was told")
+        for selection in [letter["id"]], ["--prefix", "/accounts/payee"]:
+            self.refuse(self.node.command("deadletters", "replay", *selection), 1, "its sender was told")
         self.assertEqual(self.balance("/accounts/payee"), 0)
 
     def test_a_message_for_a_method_that_no_worker_has_is_stuck_until_it_is_skipped(self) -> None:

@@ -53,7 +53,10 @@ class DeadLetters(PartitionCase):
         return reply.json["id"]
 
     def list(self, node, *arguments):
-        return json.loads(self.succeed(node.command("deadletters", "list", *arguments, "-o", "json")).stdout)
+        result = node.command("deadletters", "list", *arguments, "-o", "json")
+        view = json.loads(result.stdout)
+        self.assertEqual(result.returncode, 1 if view["leaderless"] else 0, result.stderr)
+        return view
 
     def wait_letters(self, node, count):
         def letters():
@@ -85,7 +88,7 @@ class DeadLetters(PartitionCase):
             self.assertEqual(json.loads(shown.pop("body")), {"told": "é"})
             self.assertEqual(shown, letter)
         self.assertIn("/picky/a", self.succeed(alpha.command("deadletters", "show", letter["id"])).stdout)
-        self.assertIn(letter["id"], self.succeed(alpha.command("deadletters", "/picky/")).stdout)
+        self.assertIn(letter["id"], alpha.command("deadletters", "/picky/").stdout)
         # Put back while it fails, it dies again under another number.
         self.assertIn("replayed 1", self.succeed(alpha.command("deadletters", "replay", letter["id"])).stdout)
         again = self.wait_letters(beta, 2)

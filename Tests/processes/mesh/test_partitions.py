@@ -138,7 +138,7 @@ class Partitions(PartitionCase):
         first = self.succeed(alpha.command("partitions", "--lacking")).stdout.splitlines()[1]
         for part in ("no_quorum", "beta (silent)", "gamma (silent)"):
             self.assertIn(part, first)
-        self.assertIn("256 partitions have no reachable leader", alpha.command("actors").stderr)
+        self.refuse(alpha.command("actors"), 1, "256 partitions have no reachable leader")
         # What is here equals itself; that is not what was asked.
         self.refuse(alpha.command("partitions", "--verify"), 1, "beta, gamma: their replicas are missing")
         file = self.mesh.folder / "late.yaml"
@@ -149,8 +149,9 @@ class Partitions(PartitionCase):
         alpha.wait_until(
             "status says so", lambda: any("the meta group has no leader" in text for text in alpha.status()["node"]["warnings"]))
         self.assertEqual(alpha.status()["mesh"]["health"], "degraded")
-        for command in (["deadletters"], ["schedule", "list"]):
-            self.assertIn("256 partitions have no reachable leader", alpha.command(*command).stderr)
+        self.refuse(alpha.command("status"), 1, "no quorum")
+        for command in (["deadletters"], ["schedule", "list"], ["actors", "-o", "json"]):
+            self.refuse(alpha.command(*command), 1, "256 partitions have no reachable leader")
         # It has what the others will need, and is told in time what is the matter.
         self.refuse(alpha.command("leave", "--timeout", "1s"), 5, "the node stays")
         sent = alpha.command("send", "/meshnode/counter/a", "--data", '{"add":1}', "--timeout", "2s")

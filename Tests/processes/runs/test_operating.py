@@ -348,7 +348,8 @@ class Operating(AccessCase):
         self.assertRegex(self.cli("runs", "show", child).stdout, rf"(?s)running \(stalled\).*first#0.*{remedy}")
         self.assertIn(remedy, self.cli("runs", "show", parent).stdout)
         wait_until("the waiting command reports the stall", lambda: remedy in waiting.text())
-        self.assertIn("2 stalled runs of drift", self.cli("status").stdout)
+        for flags in (), ("-o", "json"):
+            self.assertIn("2 stalled runs of drift", self.cli("status", *flags).stdout)
         self.assertRegex(self.cli("workers").stdout, rf"drift +{self.view(child)['version']} +1 +2 +2 +yes")
         self.assertEqual(self.effects().count("second"), 0)
         self.wait_metric('meshnode_runs_stalled{agent="drift"} 2')

@@ -4266,6 +4266,7 @@ components:
             name: {type: string}
             health: {enum: [healthy, degraded, joining]}
             paused: {type: boolean}
+            quorum: {type: boolean, description: 'False once this node has reached no quorum for 10 s, and otherwise absent.'}
             failing: {type: array, items: {type: string}, description: The models and workers that fail. They do not change the health.}
             members:
               type: object

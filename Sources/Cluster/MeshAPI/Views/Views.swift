@@ -33,6 +33,8 @@ public struct MeshView: Codable, Sendable {
     public var members: Counts
     /// True from `restore` until `resume`, and otherwise absent.
     public var paused: Bool?
+    /// False if the meta group has had no leader for longer than an election, and otherwise absent.
+    public var quorum: Bool?
     /// The models and workers that fail, such as `worker/shop`, which `health` does not cover. Absent if there are none.
     public var failing: [String]?
 
