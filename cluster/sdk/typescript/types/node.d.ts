@@ -152,6 +152,7 @@ declare module "node:module" {
 }
 
 declare module "node:path" {
+  export function basename(path: string): string;
   export const sep: string;
   export function dirname(path: string): string;
   export function isAbsolute(path: string): boolean;
