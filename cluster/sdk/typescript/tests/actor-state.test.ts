@@ -278,6 +278,14 @@ test("a stored time that has passed still loads, and a new one is refused", asyn
   );
 });
 
+test("a stored time loads long after the short period in which it was valid", async () => {
+  const DAY_MS = 86_400_000;
+  const isSoon = (date: Date) => date.getTime() > Date.now() && date.getTime() < Date.now() + DAY_MS;
+  const slot = new Date(Date.now() - 100 * DAY_MS);
+  const { read } = open(z.object({ slot: isoDate.refine(isSoon) }), { slot: slot.toISOString() });
+  assert.deepEqual(await read(), { slot });
+});
+
 test("a clock that a schema has kept tells the true time afterwards", () => {
   const [RealDate, before] = [Date, Date.now()];
   const { now } = observe(() => Date, 3_600_000).result;

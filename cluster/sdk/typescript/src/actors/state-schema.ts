@@ -10,7 +10,7 @@ import { FieldSchema } from "./fields.ts";
 
 /** The keys of a state that belong to the SDKs. */
 export const RESERVED = ["$version", "$exact"];
-const AGE_MS_MAX = 2 ** 41;
+const STEPS_MS = Array.from({ length: 32 }, (_, power) => 1000 * 2 ** power);
 const OVER_A_YEAR_MS = 2 ** 35;
 
 /** Makes a new copy of stored keys each time, since a library may change what it is given. */
@@ -83,7 +83,9 @@ export class StateSchema extends FieldSchema {
       issues.map((issue) => JSON.stringify([issue.message, keysOf(issue).reduce(partAt, keys())]));
     const known = complaints((await standard.validate(listed(former))).issues, former);
     const isOld = complaints(verdict.issues, stored).every((each) => known.includes(each));
-    for (let age = 1000; isOld && age < AGE_MS_MAX; age *= 2) {
+    const given = stored();
+    const refused = verdict.issues.map((issue) => keysOf(issue).reduce(partAt, given));
+    for (const age of isOld ? agesFor(refused) : []) {
       const earlier = (ms: number) => observe(() => standard.validate(listed(stored)), ms);
       const { result, usesClock } = earlier(age);
       const then = await result;
@@ -93,6 +95,13 @@ export class StateSchema extends FieldSchema {
     }
     throw mismatch(problemsOf(verdict.issues), what, "invalid_state");
   }
+}
+
+/** How far to set the clock back: to shortly before the earliest of these times, and then by ever longer steps. */
+function agesFor(values: unknown[]): number[] {
+  const ageOf = (value: unknown) => (Object(value) === value ? 0 : Date.now() - new Date(value as string).getTime());
+  const oldest = values.reduce((most: number, value) => Math.max(most, ageOf(value) || 0), 0);
+  return [...new Set([oldest, 0])].flatMap((start) => STEPS_MS.map((step) => start + step));
 }
 
 const partAt = (owner: unknown, key: string) => (owner as Values | undefined)?.[key];
