@@ -20,9 +20,8 @@ from meshnode._values import _exact, _notes
 logging.getLogger("meshnode").setLevel(logging.CRITICAL)
 FIRST_SEED, SEEDS = int(os.environ.get("VALUE_SEED", "0")), int(os.environ.get("VALUE_SEEDS", "100"))
 AT_ONCE = 25
-WAYS = ("state", "argument", "reply", "callback", "input", "step", "output")
-# The JSON of a run's input and output is all that travels.
-WITHOUT_NOTES = ("input", "output")
+WAYS = ("state", "argument", "reply", "callback", "input", "child", "answer", "step", "output")
+"""A `child` gets an input from a run, and an `answer` is a reply to a run."""
 
 
 class Trial:
@@ -95,6 +94,15 @@ class Trial:
         async def input(value: kind) -> None:
             self.arrived["input"] = value
 
+        async def child(value: kind) -> None:
+            self.arrived["child"] = value
+
+        async def parent(ctx: Context) -> None:
+            await ctx.call(self.agents["child"], self.given())
+
+        async def answer(ctx: Context) -> None:
+            self.arrived["answer"] = await ctx.call(self.porter.at().give())
+
         async def step(ctx: Context) -> None:
             value = await ctx.step("make", lambda: self.given(), returns=kind)
             await ctx.sleep(2.1)  # The run parks, so a replay goes on from here.
@@ -103,7 +111,8 @@ class Trial:
         async def output() -> kind:
             return self.given()
 
-        return {each.__name__: self.mesh.agent(f"{self.name}.{each.__name__}")(each) for each in (input, step, output)}
+        functions = input, child, parent, answer, step, output
+        return {each.__name__: self.mesh.agent(f"{self.name}.{each.__name__}")(each) for each in functions}
 
     async def send(self, way: str) -> None:
         try:
@@ -141,6 +150,12 @@ class Trial:
     async def _send_input(self) -> None:
         await self.mesh.call(self.agents["input"], self.given())
 
+    async def _send_child(self) -> None:
+        await self.mesh.call(self.agents["parent"])
+
+    async def _send_answer(self) -> None:
+        await self.mesh.call(self.agents["answer"])
+
     async def _send_step(self) -> None:
         await self.mesh.call(self.agents["step"])
 
@@ -152,7 +167,8 @@ class Trial:
             is_named = "/value" in self.refused[way] or "field" in self.refused[way] or "utf-8" in self.refused[way]
             is_right = is_named and not self.shape.is_everyday and way not in self.arrived
             return "refused" if is_right else f"seed {self.seed}, {way}: refused with {self.refused[way]}"
-        options = {"has_notes": way not in WITHOUT_NOTES, "is_public": way == "output"}
+        # The JSON of a child's input and of a run's output is all that travels.
+        options = {"has_notes": way not in ("child", "output"), "is_public": way == "output"}
         sent, got = described(self.value, **options), described(self.arrived[way], **options)
         return "equal" if sent == got else f"seed {self.seed}, {way}: {sent} has become {got}"
 

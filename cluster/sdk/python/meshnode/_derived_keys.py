@@ -59,22 +59,21 @@ class DerivedKeys:
 current_keys: ContextVar[DerivedKeys | None] = ContextVar("meshnode_keys", default=None)
 
 
-@contextlib.contextmanager
-def deriving(origin: Origin | None) -> Iterator[None]:
+class deriving:
     """Surrounds a step's function or a turn. Without an origin, the requests in the block get random keys."""
-    outer, keys = current_keys.get(), DerivedKeys(origin) if origin else None
-    current_keys.set(keys)
-    is_interrupted = False
-    try:
-        yield
-    except asyncio.CancelledError:
-        # A plain `def` runs on in its thread, and sends what the next execution will send too.
-        is_interrupted = True
-        raise
-    finally:
-        current_keys.set(outer)
-        if keys is not None and not is_interrupted:
-            keys.has_ended = True
+
+    def __init__(self, origin: Origin | None) -> None:
+        self._keys = DerivedKeys(origin) if origin else None
+
+    def __enter__(self) -> None:
+        self._outer = current_keys.get()
+        current_keys.set(self._keys)
+
+    def __exit__(self, _: object, error: BaseException | None, __: object) -> None:
+        current_keys.set(self._outer)
+        # A canceled plain `def` runs on in its thread, and sends what the next execution will send too.
+        if self._keys is not None and not isinstance(error, asyncio.CancelledError):
+            self._keys.has_ended = True
 
 
 @contextlib.contextmanager

@@ -1,25 +1,37 @@
 """Typed values come back as they went in: everyday ones exactly, and across deploys and rollbacks."""
 
 import asyncio
+import contextlib
 import enum
+import functools
 import gc
 import threading
 import uuid
 from collections import defaultdict, deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
-from datetime import date, datetime, timedelta, timezone
+from datetime import date, datetime, time, timedelta, timezone, tzinfo
 from typing import Annotated, Any, Literal
 from zoneinfo import ZoneInfo
 
 import pytest
-from pydantic import AfterValidator, AliasChoices, BaseModel, ConfigDict, Field, FutureDatetime, model_validator
+from pydantic import (
+    AfterValidator,
+    AliasChoices,
+    BaseModel,
+    ConfigDict,
+    Field,
+    FutureDatetime,
+    TypeAdapter,
+    create_model,
+    model_validator,
+)
 from typing_extensions import TypedDict
 
 from meshnode import Actor, ActorContext, AgentMesh, Context, InvalidInput, InvalidOutput, Mesh, MeshError, method
 from meshnode._mesh._local import serving_through
 from meshnode._run._jobs import follow_jobs
-from meshnode._values import _exact
+from meshnode._values import _exact, _results
 from meshnode.testing import FakeNode
 from turn_support import Frame, Turns
 
@@ -315,9 +327,12 @@ async def test_a_task_cannot_reach_a_later_turn(caplog: pytest.LogCaptureFixture
     class Trip(Actor[Cart]):
         @method
         async def book(self) -> None:
-            ctx, keys, lines = self.ctx, self.ctx.state, self.state.lines
-            actions = [lambda: self.state, lambda: self.ctx, lambda: ctx.send("/a/b"), lambda: ctx.sender, ctx.stop]
-            actions += [lambda: keys.update(a=1), lambda: lines.append(Line(item="late"))]
+            ctx, keys, state = self.ctx, self.ctx.state, self.state
+            actions: list[Callable[[], Any]] = [lambda: self.state, lambda: self.ctx.send("/a/b")]
+            actions += [lambda: ctx.sender, ctx.stop]
+            actions += [lambda: ctx.outbox, lambda: ctx.timers, lambda: keys.update(a=1), lambda: list(keys)]
+            actions += [lambda: state.lines.append(Line(item="late")), lambda: setattr(state, "first", Line(**RICE))]
+            actions += [lambda: (self.ctx.path, self.ctx.params, self.me)]
             tasks.extend(asyncio.create_task(late(each)) for each in actions)
             raise MeshError("sold_out")
 
@@ -329,12 +344,14 @@ async def test_a_task_cannot_reach_a_later_turn(caplog: pytest.LogCaptureFixture
     turns = Turns(Trip)
     await turns.call("book")
     answer = await turns.call("wait")
-    assert ["outlived its turn" in each for each in answer["reply"]] == [True] * 6 + [False]
+    assert ["outlived its turn" in each for each in answer["reply"]] == [True] * 8 + [False] * 3
+    assert answer["reply"][-1] == "None"
     assert (turns.state, "send" in answer) == ({}, False)
     tasks.clear()
     await asyncio.sleep(0)
     gc.collect()
-    assert "a task has changed 'lines' of /accounts/ann after its turn had ended" in caplog.text
+    for key in "lines", "first":
+        assert f"a task has changed '{key}' of /accounts/ann after its turn had ended" in caplog.text
 
 
 async def test_a_thread_cannot_reach_a_later_turn() -> None:
@@ -384,6 +401,36 @@ async def test_a_write_to_a_part_that_an_earlier_turn_had_is_a_fault() -> None:
     assert turns.state == {"goods": ["same", "copy"]}
 
 
+@dataclass
+class Helper:
+    lines: list[Line]
+
+
+@pytest.mark.parametrize(
+    ("keep", "change"),
+    [
+        (lambda cart: cart, lambda cart: setattr(cart, "first", Line(**RICE))),
+        (lambda cart: cart.lines.append, lambda append: append(Line(**RICE))),
+        (lambda cart: lambda: cart.lines.clear(), lambda clear: clear()),
+        (lambda cart: functools.partial(list.clear, cart.lines), lambda clear: clear()),
+        (lambda cart: Helper(cart.lines), lambda helper: helper.lines.clear()),
+        (lambda cart: type("Plain", (), {"__init__": Helper.__init__})(cart.lines), lambda plain: plain.lines.clear()),
+    ],
+)
+async def test_a_write_through_any_kept_object_is_a_fault(keep: Any, change: Any) -> None:
+    class Keeper(Actor[Cart]):
+        async def on_started(self) -> None:
+            self.kept = keep(self.state)
+
+        @method
+        async def write(self, is_stale: bool) -> None:
+            change(self.kept) if is_stale else self.state.lines.append(Line(**RICE))
+
+    turns = Turns(Keeper, {"lines": [RICE]})
+    assert "error" not in await turns.call("write", is_stale=False)
+    assert "that the actor kept from an earlier turn" in (await turns.call("write", is_stale=True))["error"]["message"]
+
+
 async def test_a_partial_update_stays_partial() -> None:
     mesh, seen = Mesh(), []
 
@@ -415,6 +462,148 @@ async def test_a_partial_update_stays_partial() -> None:
     assert seen == [(city, [], PARIS)] * 3 + [(city, [], None), (city, ["new"], None)]
 
 
+class Meeting(Patch):
+    at: datetime
+
+
+async def test_an_input_and_a_reply_are_exact_in_a_run_also_by_name() -> None:
+    mesh, seen = Mesh(), []
+    given = Meeting(at=datetime(2027, 3, 24, 9, tzinfo=PARIS), city=None)
+
+    @mesh.actor("/rooms/{name}")
+    class Room(Actor):
+        @method
+        async def booked(self) -> Meeting:
+            return given
+
+    @mesh.agent
+    async def child(meeting: Meeting, ctx: Context) -> None:
+        seen.append((meeting.at.tzinfo, meeting.model_fields_set, ctx.context))
+
+    @mesh.agent
+    async def parent(ctx: Context) -> None:
+        reply = await ctx.call(Room.at("a").booked())
+        await ctx.ask_human("Go?")
+        seen.append((reply.at.tzinfo, reply.model_fields_set, {"a": 1}))
+
+    async with FakeNode(mesh) as node:
+        await (run := await mesh.start(parent)).wait()
+        node.crash()
+        await run.resume("yes")
+        await run.result()
+        async with serving_through(caller := Mesh(), node.socket):
+            await caller.call("child", given, context={"a": 1})
+        assert seen == [(PARIS, {"at", "city"}, {"a": 1})] * 2
+
+        # A context that a run has passed on has the note of another input.
+        context = next(each for each in node.runs.values() if each.agent == "child").request["context"]
+        await mesh.call("child", {"at": "2027-03-24T10:00:00+01:00", "name": "Ann"}, context=context)
+        assert (getattr(seen[-1][0], "key", None), seen[-1][1]) == (None, {"at", "name"})
+
+
+async def test_a_model_inside_json_data_keeps_all_its_fields() -> None:
+    mesh, seen = Mesh(), []
+
+    @mesh.agent
+    async def take(data: dict[str, Any]) -> None:
+        seen.append(data)
+
+    @mesh.actor("/desks/{name}")
+    class Desk(Actor):
+        @method
+        async def forward(self) -> None:
+            self.ctx.start(take, {"line": Line(item="rice")})
+
+    async with FakeNode(mesh) as node:
+        await mesh.call(take, {"line": Line(item="rice")})
+        await mesh.ask(Desk.at("a").forward())
+        await node.settle()
+    assert seen == [{"line": RICE}] * 2
+
+
+@pytest.mark.parametrize(
+    ("kind", "value", "problem"),
+    [
+        (list[int] | tuple[int, ...], (1,), "a tuple would come back as a list"),
+        (dict[int | str, int], {1: 1}, "an int would come back as a str"),
+        (str | bytes, b"a", "a bytes would come back as a str"),
+        (uuid.UUID | str, str(uuid.UUID(int=1)), "a str would come back as a UUID"),
+        (dict[str, Any] | Line, Line(item="tea"), "a Line would come back as a dict"),
+        (Sequence[Deposit | Withdrawal], (Withdrawal(amount=1),), "a Withdrawal would come back as a Deposit"),
+        (Sequence[int], (1,), None),
+        (Iterable[Line], [Line(item="tea")], None),
+        (Line | None, {"item": "tea"}, None),
+        (Line | Deposit, {"amount": 1}, None),
+    ],
+)
+async def test_an_argument_is_refused_only_if_it_would_change(kind: Any, value: Any, problem: str | None) -> None:
+    mesh = Mesh()
+
+    @mesh.actor("/desks/{name}")
+    class Desk(Actor):
+        @method
+        async def take(self, value: kind) -> None: ...
+
+    @mesh.agent
+    async def take(value: kind) -> None: ...
+
+    async with FakeNode(mesh):
+        for send in lambda: mesh.ask(Desk.at("a").take(value)), lambda: mesh.call(take, value):
+            with pytest.raises(InvalidInput, match=problem) if problem else contextlib.nullcontext():
+                await send()
+
+
+class ZoneFile(tzinfo):
+    """It has its name where a zone of dateutil has it."""
+
+    _filename = "/usr/share/zoneinfo/Europe/Paris"
+
+    def utcoffset(self, moment: datetime | None) -> timedelta | None:
+        return PARIS.utcoffset(moment)
+
+    def dst(self, moment: datetime | None) -> timedelta | None:
+        return PARIS.dst(moment)
+
+    def tzname(self, moment: datetime | None) -> str | None:
+        return PARIS.tzname(moment)
+
+
+@pytest.mark.parametrize(
+    ("value", "zone"),
+    [
+        (time(9, tzinfo=PARIS), PARIS),
+        (datetime(2027, 10, 31, 2, 30, fold=1), None),
+        (datetime(2027, 1, 5, tzinfo=ZoneFile()), PARIS),
+    ],
+)
+async def test_other_times_keep_their_zones_and_folds(value: Any, zone: ZoneInfo | None) -> None:
+    kind: Any = type(value) | None
+    clock = Subject(create_model("Clock", at=(kind, None)))
+    await clock.do(assign(at=value))
+    results = [_results.record(value, TypeAdapter(type(value)), "it", keep)[1] for keep in (False, True)]
+    for read in await clock.do(lambda state: state.at), *results:
+        assert (read.isoformat(), read.tzinfo, read.fold) == (value.isoformat(), zone, value.fold)
+
+
+def test_an_annotated_step_does_not_depend_on_the_name_of_its_class() -> None:
+    class Renamed(Line): ...
+
+    recorded, _ = _results.record(Line(item="tea"), TypeAdapter(Line), "it", False)
+    restored = _results.restore(recorded, TypeAdapter(Renamed), "it")
+    assert (type(restored), restored.model_fields_set) == (Renamed, {"item"})
+
+
+@pytest.mark.parametrize("note", [5, {"in": 5}, {"in": [[{"zone": "No/Where"}, ["at"]]]}])
+async def test_an_invalid_note_is_a_refusal(note: Any) -> None:
+    class Clock(Actor):
+        @method
+        async def set(self, at: datetime) -> None: ...
+
+    call = {"$method": "set", "args": {"at": "2027-01-05T09:00:00Z"}, "exact": {"args": note}}
+    error = (await Turns(Clock).turn(call))["error"]
+    assert (error["code"], error["final"]) == ("invalid_input", True)
+
+
 async def test_a_key_that_a_request_has_used_without_notes_still_names_it() -> None:
     mesh, seen = Mesh(), []
 
@@ -425,14 +614,15 @@ async def test_a_key_that_a_request_has_used_without_notes_still_names_it() -> N
             seen.append("actor")
 
     @mesh.agent
-    async def update(patch: Patch) -> None:
+    async def update(patch: Patch, ctx: Context) -> None:
         seen.append("run")
 
     async with FakeNode(mesh):
         for patch in Patch(name="Ann", city=None, tags=[]), Patch(name="Ann"):
             await mesh.ask(Profile.at("ann").update(patch), idempotency_key="a")
             await mesh.call(update, patch, idempotency_key="b")
-    assert seen == ["actor", "run"]
+            _ = [chunk async for chunk in mesh.stream(update, patch, idempotency_key="c")]
+    assert seen == ["actor", "run", "run"]
 
 
 async def test_a_run_refuses_only_new_calls_that_would_change_a_value(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -82,6 +82,7 @@ class Actor(Generic[S]):
     @property
     def state(self) -> S:
         """The state as the last successful turn left it: `self.state.balance += 5`. Assigning replaces all of it."""
+        refuse_after_turn("self.state")
         state: S = _of_turn(self, "_actor_state", "self.state")
         return state
 
@@ -93,6 +94,7 @@ class Actor(Generic[S]):
             raise TypeError(f"{name} has no state; declare it as `class {name}(Actor[Model])`")
         if not isinstance(state, typing.get_origin(kind) or kind):
             raise TypeError(f"the state of {type(self).__name__} is a {kind.__name__}, not {state!r:.80}")
+        refuse_after_turn("self.state")
         _of_turn(self, "_actor_state", "self.state")
         self._actor_state = state
 
@@ -115,7 +117,6 @@ class Actor(Generic[S]):
 
 def _of_turn(actor: Actor[Any], attribute: str, name: str) -> Any:
     """It passes by `Actor.__getattribute__`, which is slow."""
-    refuse_after_turn(name)
     try:
         return object.__getattribute__(actor, attribute)
     except AttributeError:

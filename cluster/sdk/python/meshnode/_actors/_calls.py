@@ -10,20 +10,20 @@ import warnings
 from collections.abc import Iterator, Mapping
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Generic, Literal, Protocol, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar, overload
+
+from pydantic import TypeAdapter
 
 from .._errors import InvalidInput, InvalidOutput
 from .._values import _json
-from .._values._exact import is_plain
 from .._values._losses import Loss
-from .._values._notes import Note, note_of, with_note
+from .._values._notes import Note, note_of, with_sent_note
+from .._values._outline import is_plain
 from ._limits import check_path
 
 R = TypeVar("R")
 Reply = TypeVar("Reply", covariant=True)
 FEATURE = "actor_methods"
-ReplyForm = Literal["checked", "noted"]
-"""A caller that will rebuild the reply's type has the worker check it. A `noted` reply may also come with its note."""
 REPLY_NOTE = "$exact"
 METHOD_NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]{0,63}")
 _USES = "give it to mesh.ask or mesh.tell, in a run to ctx.call or ctx.tell, or in an actor to self.ctx.send"
@@ -95,26 +95,30 @@ class ActorCall(Generic[Reply]):
         file, line = self._place
         return TypeError(f"the call of {self.method} on {self.path} at {file}:{line} {problem}; {_USES}")
 
-    def _exact(self, reply: Literal["checked", "noted"] | None = None) -> dict[str, Any]:
-        """The member `exact` of the message, if it needs one."""
+    def _exact(self, *, is_reply_typed: bool = False) -> dict[str, Any]:
+        """The member `exact` of the message, if it needs one. The worker checks a typed reply, and adds its note."""
         exact: dict[str, Any] = {"args": self._note} if self._note else {}
-        if reply is not None and not is_plain(self._returns):
-            exact["reply"] = reply
+        if is_reply_typed and not is_plain(self._returns):
+            exact["reply"] = True
         return {"exact": exact} if exact else {}
 
-    def _body(self, reply: Literal["checked", "noted"] | None = None) -> dict[str, Any]:
+    def _body(self, *, is_reply_typed: bool = False) -> dict[str, Any]:
         self._refuse_loss()
-        return {"$method": self.method, "args": self.args, **self._exact(reply)}
+        return {"$method": self.method, "args": self.args, **self._exact(is_reply_typed=is_reply_typed)}
 
     def _refuse_loss(self) -> None:
         _json.refuse(self._loss, f"the call of {self.method}", InvalidInput)
 
     def _reply(self, value: Any) -> Any:
-        note = None
-        if isinstance(value, dict) and value.keys() == {REPLY_NOTE, "value"}:
-            note, value = value[REPLY_NOTE], value["value"]
-        what = f"the reply of {self.method} on {self.path}"
-        return with_note(_json.convert(value, self._adapter, what, InvalidOutput), note)
+        return read_reply(value, self._adapter, f"the reply of {self.method} on {self.path}")
+
+
+def read_reply(value: Any, adapter: TypeAdapter[Any] | None, what: str) -> Any:
+    """The reply of a method, which may have come with its note."""
+    note = None
+    if isinstance(value, dict) and value.keys() == {REPLY_NOTE, "value"}:
+        note, value = value[REPLY_NOTE], value["value"]
+    return with_sent_note(_json.convert(value, adapter, what, InvalidOutput), note, what, InvalidOutput)
 
 
 def take_call(given: object, what: str, *, may_be_internal: bool = False) -> ActorCall[Any]:

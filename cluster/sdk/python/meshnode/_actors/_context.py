@@ -8,10 +8,10 @@ from datetime import datetime, timedelta, timezone
 from typing import Any, Literal
 
 from .._derived_keys import digest
-from .._errors import InvalidInput, MeshError, from_actor
+from .._errors import MeshError, from_actor
 from .._values import _json
 from .._values._durations import Seconds, milliseconds
-from .._values._exact import run_input
+from .._values._inputs import without_context
 from .._values._targets import Target, agent_name, input_type
 from ._calls import ActorCall, naming_actor, take_call, take_message
 from ._limits import check_callback, check_message, check_recipient, check_start, check_timer
@@ -42,8 +42,8 @@ class ActorContext:
         self._envelope: dict[str, Any] = {}
         self._clock_offset = 0.0
         """The seconds by which the clock of a `FakeNode` is ahead."""
-        self.outbox: list[dict[str, Any]] = []
-        self.timers: list[dict[str, Any]] = []
+        self._outbox: list[dict[str, Any]] = []
+        self._timers: list[dict[str, Any]] = []
         self._starts: list[dict[str, Any]] | None = None
         self._run_seed: str | None = None
         self._reader: str | None = None
@@ -62,6 +62,18 @@ class ActorContext:
         """The message with all its fields, such as `id`, `kind`, `sender`, `ref` and `in_reply_to`."""
         refuse_after_turn("the context's message")
         return self._envelope
+
+    @property
+    def outbox(self) -> list[dict[str, Any]]:
+        """The messages that this turn sends."""
+        refuse_after_turn("ctx.outbox")
+        return self._outbox
+
+    @property
+    def timers(self) -> list[dict[str, Any]]:
+        """This turn's changes of timers."""
+        refuse_after_turn("ctx.timers")
+        return self._timers
 
     def now(self) -> datetime:
         """The time in UTC. Unlike `datetime.now`, it follows the clock of a `FakeNode`.
@@ -135,8 +147,8 @@ class ActorContext:
             raise ValueError("ctx.send takes either on_reply and on_error, or ask and ref")
         fields = {"ask": bool(ask) or None, "ref": ref, "after_ms": _ms(after), "expires_ms": _ms(expires)}
         message = given(to=to, body=_copy(body, f"the message to {to}"), priority=priority, **fields, **callbacks)
-        check_message(message, len(self.outbox) + 1)
-        self.outbox.append(message)
+        check_message(message, len(self._outbox) + 1)
+        self._outbox.append(message)
 
     def start(
         self,
@@ -158,8 +170,7 @@ class ActorContext:
         if self._starts is None:
             raise RuntimeError("only a turn can start a run; on_started, on_restart and on_stopped cannot")
         name = agent_name(agent)
-        data, loss = run_input(input, _copy(input, what := f"the input for '{name}'"), input_type(agent))
-        _json.refuse(loss, what, InvalidInput)
+        data = without_context(input, input_type(agent), f"the input for '{name}'")
         start = given(agent=name, input=data, session=session, **callbacks)
         check_start(start, len(self._starts) + 1)
         self._starts.append(start)
@@ -194,7 +205,7 @@ class ActorContext:
             raise ValueError(f"the timer '{name}' needs exactly one of after, at, every and cron")
         if not replace:
             # A turn's answer has one change for each name.
-            earlier = next((timer for timer in self.timers if timer["name"] == name), None)
+            earlier = next((timer for timer in self._timers if timer["name"] == name), None)
             if earlier is None:
                 when["replace"] = False
             elif not earlier.get("cancel"):
@@ -207,9 +218,9 @@ class ActorContext:
         self._change_timer(name, cancel=True)
 
     def _change_timer(self, name: str, **fields: Any) -> None:
-        timers = [*(timer for timer in self.timers if timer["name"] != name), {"name": name, **fields}]
+        timers = [*(timer for timer in self._timers if timer["name"] != name), {"name": name, **fields}]
         check_timer(timers[-1], len(timers))
-        self.timers = timers
+        self._timers = timers
 
     def stop(self) -> None:
         """Ends the activation after this turn. The state stays, and the next message starts a new one."""

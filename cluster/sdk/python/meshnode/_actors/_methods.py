@@ -12,9 +12,9 @@ from pydantic import ConfigDict, Field, PydanticUserError, TypeAdapter, create_m
 from .._errors import InvalidInput
 from .._values import _json
 from .._values._coercions import DECLARED, input_schema
-from .._values._exact import loss_of, takes_json
+from .._values._exact import loss_of_argument
 from .._values._losses import Loss
-from .._values._notes import Note, note_of, with_note
+from .._values._notes import Note, with_sent_note
 from .._values._parts import fingerprint
 from ._awaited import watched
 from ._calls import METHOD_NAME, ActorCall, current_run
@@ -154,19 +154,17 @@ class Signature:
     def convert(self, args: Any, note: Note | None = None) -> dict[str, Any]:
         """The JSON arguments of a call in their types, with the defaults. It raises `InvalidInput`."""
         model = _json.convert(args, self._arguments, f"the call of {self.name}", InvalidInput)
-        converted: dict[str, Any] = with_note(dict(zip(self._annotations, vars(model).values(), strict=True)), note)
-        return converted
+        converted: dict[str, Any] = dict(zip(self._annotations, vars(model).values(), strict=True))
+        return with_sent_note(converted, note, f"the call of {self.name}", InvalidInput) if note else converted
 
     def loss_in(self, given: Mapping[str, Any], converted: Mapping[str, Any]) -> Loss | None:
         """What a caller's arguments have lost once the method has them."""
         for name, value in given.items():
-            if fingerprint(value) is None and (adapter := _json.adapter_for(self._annotations[name])) is not None:
-                carry = functools.partial(_carry, adapter)
-                loss = loss_of(
-                    value, converted[name], carry, is_json=takes_json(adapter), validate=adapter.validate_python
-                )
-                if loss is not None:
-                    return loss.below(name)
+            if (data := fingerprint(value)) is not None and data == fingerprint(converted[name]):
+                continue
+            adapter = _json.adapter_for(self._annotations[name])
+            if adapter and (loss := loss_of_argument(value, functools.partial(converted.get, name), adapter)):
+                return loss.below(name)
         return None
 
     def bind(self, function: Callable[..., Any], args: Any, note: Note | None) -> Callable[[], Any]:
@@ -197,7 +195,3 @@ class BoundMethod:
 
     def __repr__(self) -> str:
         return f"<method {self.signature.name} of {self.path}>"
-
-
-def _carry(adapter: TypeAdapter[Any], value: Any) -> Any:
-    return with_note(_json.convert(value, adapter, "the argument", InvalidInput), note_of(value))

@@ -13,7 +13,7 @@ from .._errors import InvalidOutput
 from .._values import _json
 from .._values._exact import loss_of
 from .._values._losses import Loss
-from .._values._notes import note_of, with_note
+from .._values._notes import note_of, with_sent_note
 from .._values._parts import SCALARS
 from ._declared import Declared, StateSchema
 
@@ -83,7 +83,8 @@ class StateModel:
             state = _json.parse(_without_forbidden(whole, error), self._adapter, self.what, InvalidOutput)
         for key, (checksum, note) in notes.items() if notes else ():
             if key in self.keys and key in fields and checksum == zlib.crc32(fields[key]):
-                object.__setattr__(state, self.keys[key], with_note(getattr(state, self.keys[key]), note))
+                value = with_sent_note(getattr(state, self.keys[key]), note, self.what, InvalidOutput)
+                object.__setattr__(state, self.keys[key], value)
         return state
 
     def encode(self, state: Any) -> bytes:

@@ -55,12 +55,15 @@ class State(MutableMapping[str, Any]):
         self._touched[key] = None
 
     def __contains__(self, key: object) -> bool:
+        refuse_after_turn("ctx.state")
         return key in self._current
 
     def __iter__(self) -> Iterator[str]:
+        refuse_after_turn("ctx.state")
         return iter(self._current)
 
     def __len__(self) -> int:
+        refuse_after_turn("ctx.state")
         return len(self._current)
 
     def load(self, state: Mapping[str, Any]) -> None:
@@ -94,7 +97,7 @@ class State(MutableMapping[str, Any]):
         for key, value in self._open.items():
             what = f"the state '{key}'"
             data = _json.encode_lossy(value, what, InvalidOutput)
-            if loss := difference(value, _json.decode(data)):
+            if type(value) not in (str, int, bool) and (loss := difference(value, _json.decode(data))):
                 loss = loss._replace(fix="store JSON data, or use an Actor with a typed state")
                 _json.refuse(_json.loss_in(value, data) or loss, what, InvalidOutput)
             current[key] = data

@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 import contextlib
+import functools
+import gc
 import itertools
 import weakref
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextvars import ContextVar
-from types import MappingProxyType
+from types import BuiltinMethodType, FunctionType, MappingProxyType, MethodType, SimpleNamespace
 from typing import Any, NamedTuple
 
+from .._changes._data import is_library
 from .._notices import log
 from .._values import _json
 from .._values._notes import Note
-from .._values._parts import SCALARS, SEQUENCES, SETS, identities, is_record, parts_of
+from .._values._parts import SCALARS, SEQUENCES, SETS, field_names, identities, parts_of
+from .._values._typed import attributes_of
 
 _ITEMS_MAX = 100
 _DEPTH_MAX = 3
@@ -25,8 +29,8 @@ class Turn:
     is_open = True
     state: Any = None
     """Its instance of a typed state."""
-    parts: Mapping[str, Any] = MappingProxyType({})
-    """The values that it has taken from the state, by key."""
+    values: Mapping[str, Any] = MappingProxyType({})
+    """What it has taken from `ctx.state`, by key."""
     reply_note: Note | None = None
 
 
@@ -54,19 +58,26 @@ def in_turn(function: Callable[..., Any]) -> Callable[..., Any]:
     return call
 
 
-def report_late_writes(turn: weakref.ref[Turn], state: Mapping[str, Any], path: str) -> None:
-    """If a task still has the ended turn, logs what it has written to that turn's state once it has ended too."""
-    if state and (alive := turn()) is not None:
-        weakref.finalize(alive, _report, state, {key: _snapshot(each) for key, each in state.items()}, path)
+def report_late_writes(turn: Turn, kept: KeptParts | None, path: str) -> None:
+    """For an ended turn that a task still has. Once that has ended too, it logs the task's writes to the state."""
+    parts = _parts(turn.values, turn.state)
+    if snapshots := {key: _snapshot(each) for key, each in parts.items() if not (kept and kept.has(key))}:
+        weakref.finalize(turn, _report, turn.values, turn.state, snapshots, path)
 
 
-def _report(state: Mapping[str, Any], snapshots: dict[str, bytes], path: str) -> None:
-    for key in (key for key, each in state.items() if _snapshot(each) != snapshots.get(key)):
+def _report(values: Mapping[str, Any], state: Any, snapshots: dict[str, bytes], path: str) -> None:
+    parts = _parts(values, state)
+    for key in (key for key, snapshot in snapshots.items() if _snapshot(parts.get(key)) != snapshot):
         log.error("a task has changed '%s' of %s after its turn had ended, so the change is not stored", key, path)
 
 
+def _parts(values: Mapping[str, Any], state: Any) -> dict[str, Any]:
+    return {**values, **(getattr(state, "__dict__", None) or parts_of(state) or {})}
+
+
 class _Kept(NamedTuple):
-    key: str
+    key: str | None
+    """None for the whole of a typed state."""
     part: Any
     snapshot: bytes
 
@@ -74,38 +85,68 @@ class _Kept(NamedTuple):
 class KeptParts:
     """The parts of earlier turns' states that an instance holds in its attributes. A list cannot refuse a write."""
 
-    def __init__(self) -> None:
+    def __init__(self, instance: object) -> None:
+        self._instance_id, self._package = id(instance), type(instance).__module__.partition(".")[0]
         self._parts: list[_Kept] = []
 
-    def without(self, state: Mapping[str, Any]) -> Mapping[str, Any]:
-        """The keys of which the instance holds no part."""
-        kept = {each.key for each in self._parts}
-        return {key: value for key, value in state.items() if key not in kept}
+    def has(self, key: str) -> bool:
+        """Whether a later turn may change what an earlier one had under this key, and store it again."""
+        return any(each.key in (key, None) for each in self._parts)
 
-    def check(self, state: Mapping[str, Any], encoded: Callable[[str], bytes]) -> None:
+    def check(self, turn: Turn, changes: Callable[[], Mapping[str, bytes | None]]) -> None:
         """Raises if the turn has changed such a part, unless it has stored the part again, or a copy of it."""
         for key, part, snapshot in self._parts:
-            is_unstored = (now := _snapshot(part)) != snapshot and now not in encoded(key)
-            if is_unstored and id(part) not in identities(dict(state), set()):
-                problem = f"the turn has changed a part of the state '{key}' that the actor kept from an earlier turn"
+            if (now := _snapshot(part)) == snapshot:
+                continue
+            written = [data for data in changes().values() if data]
+            is_copied = any(now in data for data in written) or (written and now == _snapshot(turn.state))
+            if not is_copied and id(part) not in identities([turn.state, dict(turn.values)], set()):
+                what = "the state" if key is None else f"a part of the state '{key}'"
+                problem = f"the turn has changed {what} that the actor kept from an earlier turn"
                 raise RuntimeError(f"{problem}, so it would not be stored; take it from the state in each turn")
 
-    def update(self, attributes: list[Any], state: Mapping[str, Any]) -> None:
-        held = {id(each): each for attribute in attributes for each in _held(attribute, _DEPTH_MAX)}
-        keys = {id(each.part): each.key for each in self._parts if id(each.part) in held}
-        for key, value in state.items() if held else ():
-            keys |= dict.fromkeys(identities(value, set()) & held.keys(), key)
-        self._parts = [_Kept(key, held[each], _snapshot(held[each])) for each, key in keys.items()]
+    def update(self, attributes: Mapping[str, Any], turn: Turn) -> None:
+        held: dict[int, Any] = {self._instance_id: None}
+        for name, attribute in attributes.items():
+            if type(attribute) not in SCALARS and name not in ("_actor_state", "_actor_context"):
+                _find_held(attribute, _DEPTH_MAX, self._package, held)
+        keys: dict[int, str | None] = {id(turn.state): None} if id(turn.state) in held else {}
+        for key, value in _parts(turn.values, turn.state).items() if len(held) > 1 else ():
+            if type(value) not in SCALARS and (shared := identities(value, set()) & held.keys()):
+                keys |= dict.fromkeys(shared, key)
+        if keys or self._parts:
+            keys |= {id(each.part): each.key for each in self._parts if id(each.part) in held}
+            self._parts = [_Kept(key, held[each], _snapshot(held[each])) for each, key in keys.items()]
 
 
-def _held(value: Any, depth: int) -> Iterator[Any]:
-    """The value and its nearest parts. It looks only at the start of a collection, since a cache may be huge."""
-    if type(value) in SCALARS or not (is_record(value) or isinstance(value, (dict, *SEQUENCES, *SETS))):
+def _find_held(value: Any, depth: int, package: str, held: dict[int, Any]) -> None:
+    """Adds the value and its nearest parts by id. It looks only at the start of a collection, which may be huge."""
+    kind: type = type(value)
+    if id(value) in held or (contents := _contents(kind, package)) is None:
         return
-    yield value
-    items = (parts_of(value) or {}) if is_record(value) else value
-    for part in itertools.islice(items.values() if isinstance(items, dict) else items, _ITEMS_MAX if depth else 0):
-        yield from _held(part, depth - 1)
+    held[id(value)] = value
+    # A thread may change the collection meanwhile.
+    for part in list(itertools.islice(contents(value), _ITEMS_MAX)) if depth else ():
+        if type(part) not in SCALARS:
+            _find_held(part, depth - 1, package, held)
+
+
+@functools.lru_cache(maxsize=1024)
+def _contents(kind: Any, package: str) -> Callable[[Any], Iterable[Any]] | None:
+    """How to find what an object refers to. None for the objects of libraries, such as clients."""
+    if issubclass(kind, dict):
+        return dict.values
+    if issubclass(kind, (*SEQUENCES, *SETS)):
+        return iter
+    if kind in (BuiltinMethodType, MethodType):
+        return lambda method: [method.__self__]
+    if kind is FunctionType:
+        return lambda function: gc.get_referents(*function.__closure__ or ())
+    if kind is functools.partial:
+        return lambda call: [call.func, *call.args, *call.keywords.values()]
+    if field_names(kind) is not None or kind is SimpleNamespace or not is_library(kind.__module__, package):
+        return lambda each: (getattr(each, "__dict__", None) or attributes_of(each)).values()
+    return None
 
 
 def _snapshot(value: Any) -> bytes:

@@ -12,16 +12,16 @@ from typing import Any, Literal, TypeVar, overload
 from urllib.parse import quote
 
 from .. import _tracing
-from .._actors._calls import ActorCall, ReplyForm, refuse_in_method, refuse_outside_steps, take_message
+from .._actors._calls import ActorCall, refuse_in_method, refuse_outside_steps, take_message
 from .._derived_keys import key_for
 from .._errors import Conflict, InvalidInput, InvalidOutput, InvocationMismatch, MeshError, MeshTimeout
 from .._network._address import find_nodes
-from .._network._http import GaveUp, Response, Transport, segment
+from .._network._http import GaveUp, Response, ServerEvent, Transport, segment
 from .._values import _json
 from .._values._contract import AgentContract, CatalogEntry
 from .._values._durations import Seconds, milliseconds
-from .._values._exact import run_input
 from .._values._input_files import Files, with_files
+from .._values._inputs import input_loss, noted_context
 from .._values._parts import fingerprint
 from .._values._targets import Target, agent_name, input_type, output_type
 from .._values._usage import Budget, OnBusy, run_options, start_options
@@ -94,12 +94,12 @@ class Client(Schedules, Sessions, Documents):
         A durable run continues if the caller times out or goes away. If it asks a person, this raises `InputRequired`.
         """
         options = run_options(session, context, budget) | start_options(labels, priority, user, on_busy, base)
-        path, body, whole = await self._prepare(name, "call", payload, options, files)
-        with key_for(idempotency_key, path, whole, durable=delivery == "durable") as key:
+        path, body, plain = await self._prepare(name, "call", payload, options, files)
+        with key_for(idempotency_key, path, plain, durable=delivery == "durable") as key:
             headers = self._run_headers(name, session, delivery, key)
             try:
                 options = {"headers": headers, "timeout": timeout, "repeatable": delivery == "durable"}
-                response = await self._post_either((path, body), (path, whole), **options)
+                response = await self._post_either((path, body), (path, plain), **options)
             except MeshError as error:
                 _attribute(error, agent_name(name), headers)
                 raise
@@ -137,15 +137,15 @@ class Client(Schedules, Sessions, Documents):
         to a question. Without it, the stream waits until someone else answers.
         """
         options = run_options(session, context, budget) | start_options(labels, priority, user, on_busy, base)
-        path, body, whole = await self._prepare(name, "stream", payload, options, files)
+        path, body, plain = await self._prepare(name, "stream", payload, options, files)
         root: list[str] = []
         contract = await self._checked_contract(agent_name(name), "stream")
         or_output = contract.kind == "Function" and not contract.streaming
-        with key_for(idempotency_key, path, whole, durable=delivery == "durable") as key:
+        with key_for(idempotency_key, path, plain, durable=delivery == "durable") as key:
             headers = self._run_headers(name, session, delivery, key)
-            events = self._transport.events(
-                path,
-                body,
+            events = self._events_either(
+                (path, body),
+                (path, plain),
                 headers=headers,
                 timeout=timeout,
                 repeatable=delivery == "durable",
@@ -197,11 +197,11 @@ class Client(Schedules, Sessions, Documents):
             options["delay_ms"] = milliseconds(delay)
         posting = {"webhook": webhook, "webhook_secret": webhook_secret}
         options |= {field: value for field, value in posting.items() if value is not None}
-        path, body, whole = await self._prepare(name, "send", payload, options, files)
-        with key_for(idempotency_key, path, whole) as key:
+        path, body, plain = await self._prepare(name, "send", payload, options, files)
+        with key_for(idempotency_key, path, plain) as key:
             headers = {**self._run_headers(name, session, "durable", key), "Prefer": "respond-async"}
             try:
-                response = await self._post_either((path, body), (path, whole), headers=headers, timeout=timeout)
+                response = await self._post_either((path, body), (path, plain), headers=headers, timeout=timeout)
             except MeshError as error:
                 _attribute(error, agent_name(name), headers, goes_on=False)
                 raise
@@ -297,8 +297,8 @@ class Client(Schedules, Sessions, Documents):
         A method's refusal is raised as a `MeshError` with its own code, and a fault that has used all its attempts as
         `HandlerError`.
         """
-        form: ReplyForm | None = "noted" if returns is None else None
-        reply = await self._post_message("call", path, message, timeout, delivery, idempotency_key, reply_form=form)
+        is_typed = returns is None
+        reply = await self._post_message("call", path, message, timeout, delivery, idempotency_key, is_typed=is_typed)
         if isinstance(path, ActorCall) and returns is None:
             return path._reply(reply)
         return _json.convert(reply, _json.adapter_for(returns or Any), f"the reply of {path}", InvalidOutput)
@@ -327,7 +327,7 @@ class Client(Schedules, Sessions, Documents):
         options: dict[str, Any],
         files: Files,
     ) -> tuple[str, bytes, bytes]:
-        """The route, the body, and the body with all fields of the input, from which an idempotency key derives."""
+        """The route, the body, and the body without the input's note, from which an idempotency key derives."""
         refuse_in_method()
         await self._ready()
         name = agent_name(agent)
@@ -336,15 +336,14 @@ class Client(Schedules, Sessions, Documents):
             payload = {}
         what = f"the input for '{name}'"
         body = _json.encode_input({"input": payload, **options}, what)
-        shorter: dict[str, Any] = {}
-        if fingerprint(payload) is None:
-            data = _json.decode(body)["input"]
-            form, loss = run_input(payload, data, self._input_type(agent))
-            _json.refuse(loss, what, InvalidInput)
-            shorter = {} if form == data else {"input": form}
+        data = payload if fingerprint(payload) is not None else _json.decode(body)["input"]
+        _json.refuse(input_loss(payload, data, self._input_type(agent)), what, InvalidInput)
+        # A message with a context cannot steer a run.
+        takes_note = contract.kind == "Function" and options.get("on_busy") != "steer"
+        noted = noted_context(payload, data, options.get("context")) if takes_note else {}
         if files:
             body = await asyncio.to_thread(with_files, body, files)
-        return f"/v1/agents/{segment(name)}/run", _json.encode(_json.decode(body) | shorter) if shorter else body, body
+        return f"/v1/agents/{segment(name)}/run", _json.encode(_json.decode(body) | noted) if noted else body, body
 
     def _input_type(self, agent: Target) -> Any:
         return input_type(agent)
@@ -354,9 +353,21 @@ class Client(Schedules, Sessions, Documents):
         try:
             return await self._transport.request("POST", *exact, **options)
         except Conflict as error:
-            if exact == plain or error._accepted == "yes" or "idempotency key" not in error.message.lower():
+            if exact == plain or not _is_key_taken(error):
                 raise
         return await self._transport.request("POST", *plain, **options)
+
+    async def _events_either(self, exact: Request, plain: Request, **options: Any) -> AsyncGenerator[ServerEvent]:
+        """Like `_post_either`, for a stream."""
+        for request in exact, plain:
+            try:
+                async with contextlib.aclosing(self._transport.events(*request, **options)) as events:
+                    async for event in events:
+                        yield event
+                return
+            except Conflict as error:
+                if request == plain or not _is_key_taken(error):
+                    raise
 
     def _run_headers(self, agent: Target, session: str | None, delivery: Delivery, key: str | None) -> dict[str, str]:
         return _headers(delivery, key, self._key_prefixes.of(agent_name(agent), session))
@@ -389,14 +400,14 @@ class Client(Schedules, Sessions, Documents):
         delivery: Delivery,
         given: str | None,
         delay: str = "",
-        reply_form: ReplyForm | None = None,
+        is_typed: bool = False,
     ) -> Any:
         query, noted = "", {}
         if not isinstance(path, str):
             what, instead = ("mesh.ask", "ctx.call") if verb == "call" else ("mesh.tell", "ctx.tell")
             call = take_message(path, message, what)
             refuse_outside_steps(call, what, instead)
-            noted = call._body(reply_form)
+            noted = call._body(is_reply_typed=is_typed)
             path, message, query = call.path, call.args, f"?method={call.method}"
         refuse_in_method()
         _check_delivery(delivery, given)  # Reports a mistake also without a node.
@@ -440,6 +451,10 @@ def _check_delivery(delivery: Delivery, idempotency_key: str | None) -> None:
         raise TypeError(f"idempotency_key is a str, not {type(idempotency_key).__name__}")
     if delivery != "durable" and (delivery != "ephemeral" or idempotency_key is not None):
         raise ValueError("delivery is 'durable', or 'ephemeral' without an idempotency key")
+
+
+def _is_key_taken(error: Conflict) -> bool:
+    return error._accepted != "yes" and "idempotency key" in error.message.lower()
 
 
 def _headers(delivery: Delivery, idempotency_key: str | None, prefix: str = "") -> dict[str, str]:

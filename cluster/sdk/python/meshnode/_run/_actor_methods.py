@@ -6,10 +6,9 @@ import functools
 from collections.abc import Callable
 from typing import Any
 
-from .._actors._calls import ActorCall, take_message
+from .._actors._calls import ActorCall, read_reply, take_message
 from .._actors._limits import check_path
 from .._actors._methods import BoundMethod
-from .._errors import InvalidOutput
 from .._values import _json
 from .._values._durations import SLEEP_MS_MAX, Seconds, milliseconds
 from ._current_run import CurrentRun, timeout_field
@@ -36,9 +35,9 @@ class ActorMethods(CurrentRun):
         for name in (name for name, value in others.items() if value is not None):
             raise TypeError(f"ctx.call takes `{name}` only for an agent, and {fields['path']} is an actor")
         if isinstance(actor, ActorCall) and returns is None:
-            return self._watch("call", self._post(actor, fields | actor._exact("checked"), actor._reply))
+            return self._watch("call", self._post(actor, fields | actor._exact(is_reply_typed=True), actor._reply))
         adapter, what = _json.adapter_for(returns or Any), f"the reply of {fields['path']}"
-        convert = functools.partial(_json.convert, adapter=adapter, what=what, failure=InvalidOutput)
+        convert = functools.partial(read_reply, adapter=adapter, what=what)
         return self._watch("call", self._post(actor, fields, convert))
 
     def _post(self, actor: object, fields: dict[str, Any], convert: Callable[[Any], Any]) -> Pending[Any]:

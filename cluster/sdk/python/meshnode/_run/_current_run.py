@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 from .._errors import InvalidInput, InvalidOutput, from_actor, from_wire
 from .._values import _json
 from .._values._durations import Seconds, milliseconds
+from .._values._inputs import NOTE
 from ._awaits import Call, watched
 from ._cleanups import Cleanups
 from ._execution import Execution
@@ -36,7 +37,7 @@ class CurrentRun:
         self.user: str | None = frame.get("user")
         """The end user for whom the caller started the run."""
         self.labels: dict[str, str] = frame.get("labels") or {}
-        self.context: dict[str, Any] = frame.get("context") or {}
+        self.context: dict[str, Any] = {key: each for key, each in (frame.get("context") or {}).items() if key != NOTE}
         """The variables that the caller sent beside the input."""
         self.ephemeral: bool = frame.get("ephemeral", False)
 

@@ -18,7 +18,7 @@ from .._errors import ContinueAsNew, InvalidInput
 from .._values import _arguments, _json, _shown
 from .._values._coercions import answer_schema
 from .._values._durations import SLEEP_MS_MAX, Seconds, milliseconds
-from .._values._exact import run_input
+from .._values._inputs import without_context
 from ._actor_methods import ActorMethods
 from ._child_methods import ChildMethods
 from ._current_run import timeout_field
@@ -192,9 +192,7 @@ class Methods(ChildMethods, ActorMethods, Steps):
         """
         if self._step() is not None:
             raise RuntimeError("a step cannot continue its run; call ctx.continue_as_new in the handler")
-        what = "the input of the new run"
-        data, loss = run_input(input, _json.decode(_json.encode_input(input, what)), self._execution.handler.input_type)
-        _json.refuse(loss, what, InvalidInput)
+        data = without_context(input, self._execution.handler.input_type, "the input of the new run")
         self._execution.handler.parse_input(data)
 
         async def unwind() -> NoReturn:

@@ -8,26 +8,26 @@ from __future__ import annotations
 
 import contextlib
 import copy
-import functools
 import pickle
-import types
 import typing
 from collections import defaultdict, deque
-from collections.abc import Callable
-from datetime import datetime
-from typing import Any, Literal
+from collections.abc import Callable, Iterator
+from datetime import datetime, time
+from typing import Any
 
 from pydantic import BaseModel, TypeAdapter
 
 from .._errors import InvalidInput, InvalidOutput, MeshError
 from . import _json
 from ._losses import Loss
-from ._notes import Note, note_of, with_note, without_unset, zone_name
+from ._notes import Note, note_of, with_note, zone_name
+from ._outline import Outline, outline_of
 from ._parts import SCALARS, SETS, fingerprint, identities, is_record, parts_of, plain_form
 from ._typed import vars_of
 
 _AGREE = "make its serializer, alias and validator agree, so that reading its JSON changes nothing"
 _ANNOTATE = "annotate it with its own class, and give the members of a union a Literal field that tells them apart"
+_NO_OUTLINE = Outline()
 
 
 def difference(given: Any, read: Any) -> Loss | None:
@@ -39,24 +39,27 @@ def loss_of(
     given: Any,
     read: Any,
     carry: Callable[[Any], Any],
+    outline: Outline = _NO_OUTLINE,
     *,
-    is_json: bool = False,
     is_public: bool = False,
     validate: Callable[[Any], Any] | None = None,
 ) -> Loss | None:
-    """What a value has lost on its way. `carry` takes a value the same way again.
+    """What a value has lost on its way. `carry` takes a value the same way again, and `outline` is of its annotation.
 
-    With `is_json`, the annotation takes any JSON data, so what is outside of its records may become such data.
-    With `is_public`, so may the fields of a record that has such an annotation.
+    With `is_public`, the fields of a record may become JSON data too, if their annotations take any.
     `validate` is for a value that has yet to be converted to its annotation.
     """
-    if _Comparison().of(given, read, is_json) is None:
+    if isinstance(read, Iterator):  # An `Iterable` can be read only once.
         return None
-    comparison = _Comparison(identities(given, set()), is_public)
+    if outline.has_sequence and type(given) is tuple and type(read) is list:
+        given = list(given)
+    if _Comparison(outline.records).of(given, read, outline.takes_json) is None:
+        return None
+    comparison = _Comparison(outline.records, identities(given, set()), is_public)
     if validate is not None:
         with contextlib.suppress(Exception):
             given = validate(given)
-    if (loss := comparison.of(given, read, is_json)) or not comparison.has_converted:
+    if (loss := comparison.of(given, read, outline.takes_json)) or not comparison.has_converted:
         return loss
     try:
         loss = difference(read, carry(read))
@@ -64,6 +67,23 @@ def loss_of(
         return Loss("", f"it would be invalid after it was read once: {error}", _AGREE)
     fix = "let the validator accept its own result unchanged, or convert the value before you assign it"
     return loss and loss._replace(cause="a validator would change it again each time that it is read", fix=fix)
+
+
+def loss_of_argument(given: Any, read: Callable[[], Any], adapter: TypeAdapter[Any]) -> Loss | None:
+    """What a function would not get of its argument. JSON data may stand for a value of the annotated type."""
+
+    def carry(each: Any) -> Any:
+        return with_note(_json.convert(each, adapter, "the argument", InvalidInput), note_of(each))
+
+    outline = outline_of(adapter)
+    if (data := fingerprint(given)) is not None and data == fingerprint(_json.decode(_json.encode(given))):
+        # Only a union can read such data as another member than the one that it already is.
+        try:
+            if not outline.has_union or fingerprint(adapter.validate_python(given)) != data:
+                return None
+        except Exception:  # The receiver reports that.
+            return None
+    return loss_of(given, read(), carry, outline, validate=adapter.validate_python)
 
 
 def check_result(value: Any, data: bytes, adapter: TypeAdapter[Any], what: str, *, is_public: bool = False) -> Note:
@@ -79,67 +99,19 @@ def check_result(value: Any, data: bytes, adapter: TypeAdapter[Any], what: str, 
         return read(note_of(each), _json.encode_lossy(each, what, InvalidOutput, adapter))
 
     note = note_of(value)
-    _json.refuse(
-        loss_of(value, read(note, data), carry, is_json=takes_json(adapter), is_public=is_public), what, InvalidOutput
-    )
+    if loss := loss_of(value, read(note, data), carry, outline_of(adapter), is_public=is_public):
+        _json.refuse(_json.loss_in(value, data, adapter) or loss, what, InvalidOutput)
     return note
-
-
-def run_input(value: Any, data: Any, annotation: Any, *, keeps_form: bool = False) -> tuple[Any, Loss | None]:
-    """The JSON data to send as an agent's input, whose whole JSON is `data`, and what it would lose.
-
-    A run has no place for notes. So unset fields are left out, unless `keeps_form`, and a time keeps only its offset.
-    """
-    if fingerprint(value) is not None or (adapter := _json.adapter_for(annotation)) is None:
-        return data, None
-
-    def read(each: Any, form: Any) -> Any:
-        return with_note(_json.convert(form, adapter, "the input", InvalidInput), note_of(each))
-
-    def carry(each: Any) -> Any:
-        return read(each, _json.decode(_json.encode(each)))
-
-    loss, is_json = None, takes_json(adapter)
-    for form in (data,) if keeps_form else (without_unset(value, data), data):
-        try:
-            loss = loss_of(value, read(value, form), carry, is_json=is_json, validate=adapter.validate_python)
-        except InvalidInput:  # The agent itself refuses such an input.
-            loss = None
-            continue
-        if loss is None:
-            return form, None
-    return data, loss
-
-
-def is_plain(annotation: Any) -> bool:
-    """Whether it describes only JSON data, which reads back as it is."""
-    origin, arguments = typing.get_origin(annotation) or annotation, typing.get_args(annotation)
-    if origin is dict and arguments:
-        return arguments[0] is str and is_plain(arguments[1])
-    is_data = origin in (None, Any, object, list, dict, typing.Union, types.UnionType, *SCALARS)
-    return origin is Literal or (is_data and all(map(is_plain, arguments)))
-
-
-@functools.lru_cache(maxsize=1024)
-def takes_json(adapter: TypeAdapter[Any]) -> bool:
-    """Whether a part of its type, outside of any record, says nothing about its class."""
-    return _is_open(adapter.core_schema)
-
-
-def _is_open(schema: Any) -> bool:
-    if isinstance(schema, list | tuple):
-        return any(map(_is_open, schema))
-    if not isinstance(schema, dict) or schema.get("type") in ("model", "dataclass"):
-        return False
-    inner = (each for keyword, each in schema.items() if keyword not in ("metadata", "serialization", "default"))
-    return schema.get("type") == "any" or any(map(_is_open, inner))
 
 
 class _Comparison:
     """It is strict, unless it has the ids of the given parts. Then a field's own validation may convert the field."""
 
-    def __init__(self, given_parts: set[int] | None = None, is_public: bool = False) -> None:
-        self._given_parts, self._is_public = given_parts, is_public
+    def __init__(
+        self, records: frozenset[type] = frozenset(), given_parts: set[int] | None = None, is_public: bool = False
+    ) -> None:
+        """The annotation names the `records`, so these never become JSON data."""
+        self._records, self._given_parts, self._is_public = records, given_parts, is_public
         self.has_converted = False
 
     def of(self, given: Any, read: Any, is_json: bool) -> Loss | None:
@@ -150,7 +122,7 @@ class _Comparison:
             return None if given == read or (given != given and read != read) else _CHANGED
         if kind in (list, dict) and (data := fingerprint(given)) is not None and data == fingerprint(read):
             return None
-        if isinstance(given, datetime):
+        if isinstance(given, datetime | time):
             return _of_times(given, read)
         if is_record(given):
             return self._of_records(given, read)
@@ -166,7 +138,7 @@ class _Comparison:
         return self._of_parts(parts, parts_of(read) or {}, is_json)
 
     def _of_classes(self, given: Any, read: Any, is_json: bool) -> Loss | None:
-        if is_json and (type(read) in SCALARS or type(read) in (list, dict)):
+        if is_json and type(given) not in self._records and type(read) in (list, dict, *SCALARS):
             return None
         if type(given) in (int, str) and _json.is_equal(given, read):  # As in `price: float = 0`.
             return None
@@ -230,7 +202,7 @@ def _has_open_field(kind: type, name: str) -> bool:
     with contextlib.suppress(Exception):  # Pydantic may know the field's type only through the record's settings.
         fields = getattr(kind, "model_fields", None)
         adapter = _json.adapter_for(fields[name].annotation if fields else typing.get_type_hints(kind)[name])
-        return adapter is None or takes_json(adapter)
+        return adapter is None or outline_of(adapter).takes_json
     return False
 
 
@@ -256,7 +228,7 @@ def _drops_data(given: Any, validated: Any) -> bool:
     return not isinstance(validated, SETS) and any(_drops_data(ours[name], theirs.get(name)) for name in ours)
 
 
-def _of_times(given: datetime, read: datetime) -> Loss | None:
+def _of_times(given: datetime | time, read: datetime | time) -> Loss | None:
     if given.replace(tzinfo=None) != read.replace(tzinfo=None) or given.utcoffset() != read.utcoffset():
         return _CHANGED
     has_rules = given.tzinfo is not None and given.tzinfo.utcoffset(None) is None

@@ -1,7 +1,8 @@
 """What the JSON of a typed value lacks: the name of a time zone, the limit of a deque, and which fields were set.
 
 A note travels beside the JSON, which any language can still read. It is a stored format:
-`{"zone": NAME, "maxlen": COUNT, "unset": [FIELD, ...], "in": [[NOTE, [PART, ...]], ...]}`, with only what applies.
+`{"zone": NAME, "fold": 1, "maxlen": COUNT, "unset": [FIELD, ...], "in": [[NOTE, [PART, ...]], ...]}`, with only
+what applies.
 """
 
 from __future__ import annotations
@@ -9,9 +10,9 @@ from __future__ import annotations
 import copy
 import typing
 from collections import deque
-from datetime import datetime
+from datetime import datetime, time
 from typing import Any, Literal
-from zoneinfo import ZoneInfo
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from pydantic import BaseModel
 from pydantic.fields import FieldInfo
@@ -28,8 +29,10 @@ def note_of(value: Any) -> Note:
     kind: type = type(value)
     if kind in SCALARS or (kind in (list, dict) and fingerprint(value) is not None):
         return {}
-    if isinstance(value, datetime):
-        return {"zone": name} if (name := zone_name(value)) else {}
+    if isinstance(value, datetime | time):
+        if name := zone_name(value):
+            return {"zone": name}
+        return {"fold": 1} if value.fold and value.tzinfo is None else {}
     note: Note = {}
     if isinstance(value, BaseModel):
         given = value.__pydantic_fields_set__
@@ -60,13 +63,29 @@ def with_note(value: Any, note: Note | None) -> Any:
         return deque(value, note["maxlen"])
     if "zone" in note and isinstance(value, datetime) and value.tzinfo is not None:
         return _in_zone(value, note["zone"])
+    if "zone" in note and isinstance(value, time):  # Without a date, its JSON has no offset.
+        return value.replace(tzinfo=ZoneInfo(note["zone"]))
+    if "fold" in note and isinstance(value, datetime | time):
+        return value.replace(fold=1)
     return value
 
 
-def zone_name(time: datetime) -> str | None:
-    """That of a zone of `zoneinfo` or pytz."""
-    name = getattr(time.tzinfo, "key", None) or getattr(time.tzinfo, "zone", None)
-    return name if isinstance(name, str) else None
+def with_sent_note(value: Any, note: Any, what: str, failure: _json.Failure) -> Any:
+    """Like `with_note`, for the note of another process. That may be malformed, or name a zone that is missing here."""
+    try:
+        return with_note(value, note)
+    except ZoneInfoNotFoundError as error:
+        raise failure(f"{what} has a time zone that is missing here, so install tzdata: {error.args[0]}") from None
+    except (LookupError, TypeError, ValueError, AttributeError, OverflowError, OSError) as error:
+        raise failure(f"{what} has an invalid note: {error}") from None
+
+
+def zone_name(moment: datetime | time) -> str | None:
+    """That of a zone of `zoneinfo`, pytz or dateutil."""
+    zone = moment.tzinfo
+    name = getattr(zone, "key", None) or getattr(zone, "zone", None)
+    name = name or str(getattr(zone, "_filename", "")).partition("/zoneinfo/")[2]
+    return name if name and isinstance(name, str) else None
 
 
 def without_unset(value: Any, data: Any) -> Any:
@@ -90,13 +109,13 @@ def _is_implied(value: Any, field: FieldInfo) -> bool:
     return _json.is_equal(value, field.get_default(call_default_factory=True))
 
 
-def _in_zone(time: datetime, name: str) -> datetime:
+def _in_zone(moment: datetime, name: str) -> datetime:
     """The same wall time if the zone has it with this offset, as in a gap too, and otherwise the same instant."""
     zone = ZoneInfo(name)
     for fold in (0, 1):
-        if (zoned := time.replace(tzinfo=zone, fold=fold)).utcoffset() == time.utcoffset():
+        if (zoned := moment.replace(tzinfo=zone, fold=fold)).utcoffset() == moment.utcoffset():
             return zoned
-    return time.astimezone(zone)
+    return moment.astimezone(zone)
 
 
 def _with_parts(value: Any, parts: dict[Any, Any], replaced: dict[Any, Any]) -> Any:

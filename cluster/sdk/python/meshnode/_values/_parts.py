@@ -77,10 +77,14 @@ def with_json(value: Any, data: Any) -> Iterator[tuple[Any, Any]]:
 
 def identities(value: Any, found: set[int]) -> set[int]:
     """Adds the ids of the value and of all its parts that have parts themselves."""
-    if type(value) not in SCALARS and id(value) not in found and (parts := parts_of(value)) is not None:
+    if id(value) in found:
+        return found
+    parts = value if type(value) in (list, dict) else parts_of(value)
+    if parts is not None:
         found.add(id(value))
-        for part in parts.values():
-            identities(part, found)
+        for part in parts.values() if isinstance(parts, dict) else parts:
+            if type(part) not in SCALARS:
+                identities(part, found)
     return found
 
 

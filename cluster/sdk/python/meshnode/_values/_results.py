@@ -10,13 +10,14 @@ from pydantic import TypeAdapter, ValidationError
 
 from .._errors import InvalidOutput
 from . import _json
-from ._exact import loss_of, takes_json
+from ._exact import loss_of
 from ._losses import Loss, find_dropped_field
-from ._notes import note_of, with_note
+from ._notes import note_of, with_note, with_sent_note
+from ._outline import outline_of
 from ._typed import Packer, Unpackable, Unpacker
 
 Record = str | dict[str, Any]
-"""JSON text, `{"typed": TEXT}` with the types of `_typed`, or `{"json": TEXT, "note": NOTE}`."""
+"""JSON text, or `{"typed": TEXT}`, which a node can show too. That has the types of `_typed`, or else a `note`."""
 OPTION = "AgentMesh(keep_types=True)"
 
 
@@ -44,8 +45,8 @@ def restore(recorded: Record, adapter: TypeAdapter[Any] | None, what: str, *, ha
     """
     if isinstance(recorded, str):
         return _json.parse(recorded, adapter, what, InvalidOutput)
-    if "json" in recorded:
-        return with_note(restore(recorded["json"], adapter, what), recorded["note"])
+    if "note" in recorded:
+        return with_sent_note(restore(recorded["typed"], adapter, what), recorded["note"], what, InvalidOutput)
     try:
         value = (_CheckingUnpacker() if has_changed else Unpacker()).unpack(_json.decode(recorded["typed"]))
     except (LookupError, TypeError, ValueError, AttributeError) as error:
@@ -117,13 +118,11 @@ def _exactly(result: Any, text: str, value: Any, adapter: TypeAdapter[Any], what
 
     note = note_of(result)
     value = with_note(value, note)
-    loss = loss_of(result, value, carry, is_json=takes_json(adapter))
-    if loss is None and not note:
-        return text, value
-    if isinstance(typed := _as_typed(result, what), dict):
+    loss = loss_of(result, value, carry, outline_of(adapter))
+    if loss is not None and isinstance(typed := _as_typed(result, what), dict):
         return typed, restore(typed, adapter, what)
     _json.refuse(loss, what, InvalidOutput)
-    return {"json": text, "note": note}, value
+    return {"typed": text, "note": note} if note else text, value
 
 
 def _as_typed(result: Any, what: str) -> dict[str, str] | Loss:

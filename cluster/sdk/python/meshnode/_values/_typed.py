@@ -16,7 +16,7 @@ import sys
 import types
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Mapping
-from datetime import datetime
+from datetime import datetime, time
 from pathlib import Path
 from typing import Any
 from zoneinfo import ZoneInfo
@@ -25,6 +25,7 @@ from pydantic import BaseModel, Secret, SecretBytes, SecretStr
 
 from . import _json
 from ._losses import SECRET_FIX, Loss
+from ._notes import note_of, zone_name
 
 _SCALARS = frozenset({str, int, bool, type(None)})
 _COLLECTIONS = (tuple, set, frozenset)
@@ -99,8 +100,10 @@ class Packer:
             factory = getattr(value, "default_factory", None)
             pairs = [[self.part(key, key), self.part(key, item)] for key, item in value.items()]
             return "mapping", [pairs, factory and self.name(factory)]
-        if kind is datetime and isinstance(value.tzinfo, ZoneInfo) and value.tzinfo.key:
-            return "zoned", [value.replace(tzinfo=None).isoformat(), value.tzinfo.key, value.fold]
+        if kind in (datetime, time) and note_of(value):
+            if (zone := zone_name(value)) and kind is datetime and not isinstance(value.tzinfo, ZoneInfo):
+                value = value.astimezone(ZoneInfo(zone))  # pytz has no `fold`.
+            return "zoned", [value.replace(tzinfo=None).isoformat(), zone, value.fold]
         with contextlib.suppress(Exception):  # Dates, decimals, UUIDs, paths, URLs and the like.
             if (adapter := _json.adapter_for(kind)) and isinstance(
                 text := adapter.dump_python(value, mode="json"), str
@@ -139,8 +142,8 @@ class Unpacker:
             return defaultdict(value[1] and find_class(value[1]), self.unpack(value[0]))
         if form == "mapping" and issubclass(kind, Mapping):
             return kind(dict(self.unpack(value[0])))
-        if form == "zoned":
-            return datetime.fromisoformat(value[0]).replace(tzinfo=ZoneInfo(value[1]), fold=value[2])
+        if form == "zoned" and kind in (datetime, time):
+            return kind.fromisoformat(value[0]).replace(tzinfo=value[1] and ZoneInfo(value[1]), fold=value[2])
         if form == "text" and (adapter := _json.adapter_for(kind)):
             return adapter.validate_python(value)
         if form == "model":

@@ -26,7 +26,6 @@ from .._errors import InvalidInput, InvalidOutput, MeshError, TooLarge
 from .._network._connection import Connection, Frame
 from .._notices import warn_once
 from .._values import _exceptions, _json
-from .._values._parts import parts_of
 from .._waiting import wait_for
 from ._actor import ActorDefinition, AfterIdle, AfterMessage, OneTime
 from ._turn_errors import Refusal, is_refusal, turn_error
@@ -142,9 +141,10 @@ class Activation:
             finally:
                 turn.is_open = False
                 current_turn.reset(token)
-            state, ended = self._kept.without(turn.parts) if self._kept else turn.parts, weakref.ref(turn)
+            ended = weakref.ref(turn)
             del turn, token
-            report_late_writes(ended, state, self._context.path)
+            if (outlived := ended()) is not None:
+                report_late_writes(outlived, self._kept, self._context.path)
             self._is_in_turn = False
         if self._connection.is_draining and self._definition.typed is not None:
             self._context.stop()
@@ -166,7 +166,7 @@ class Activation:
         if self._instance is None:
             await self._start(turn)
         context._state.settle(self._staged.state, is_committed=False)
-        context.outbox, context.timers = list(self._staged.outbox), list(self._staged.timers)
+        context._outbox, context._timers = list(self._staged.outbox), list(self._staged.timers)
         context._starts, context._run_seed = [], frame.get("run_seed")
         call = typed.call_in(envelope, envelope.get("body")) if typed else None
         context._reader = typed.reader(call) if typed and call else None
@@ -217,7 +217,7 @@ class Activation:
     def _commit(self, reply: Any) -> None:
         context = self._context
         changes = context._state.changes()
-        effects = {"send": context.outbox, "timers": context.timers, "start": context._starts}
+        effects = {"send": context._outbox, "timers": context._timers, "start": context._starts}
         self._answer({"reply": reply, **{name: each for name, each in effects.items() if each}}, changes)
         self._staged = _NOTHING_STAGED
 
@@ -246,13 +246,13 @@ class Activation:
     def _note_parts(self, turn: Turn, *, is_checked: bool) -> None:
         """Finds the parts of the state that the turn has had, and those that the instance keeps beyond it."""
         keys = self._context._state
-        turn.parts = keys._open | (getattr(turn.state, "__dict__", None) or parts_of(turn.state) or {})
+        turn.values = keys._open.copy()
         attributes = getattr(self._instance, "__dict__", {})
         if len(attributes) > ("_actor_context" in attributes) or self._kept is not None:
-            self._kept = self._kept or KeptParts()
+            kept = self._kept = self._kept or KeptParts(self._instance)
             if is_checked:
-                self._kept.check(turn.parts, lambda key: keys._encoded([key]).get(key, b""))
-            self._kept.update([each for name, each in attributes.items() if name != "_actor_state"], turn.parts)
+                kept.check(turn, keys.changes)
+            kept.update(attributes, turn)
 
     def _postpone(self, error: MeshError) -> None:
         warn_once(f"{self._definition.cls.__name__} leaves the messages of some actors waiting; {error.hint}")
@@ -316,7 +316,7 @@ class Activation:
 
     async def _start(self, turn: Turn) -> None:
         context, typed = self._context, self._definition.typed
-        context.outbox, context.timers = [], []
+        context._outbox, context._timers = [], []
         context._state.settle({}, is_committed=False)
         self._instance = self._definition.cls()
         migration: Changes = {}
@@ -331,7 +331,7 @@ class Activation:
         self._note_parts(turn, is_checked=False)
         # A hook may have set a migrated key back to its stored value, which is a change once a read has committed.
         changes = {**dict.fromkeys(migration), **context._state._encoded(migration), **context._state.changes()}
-        staged = _Staged(changes, context.outbox, context.timers, migration)
+        staged = _Staged(changes, context._outbox, context._timers, migration)
         self._staged = staged if any(staged) else _NOTHING_STAGED
 
     async def _call_start_hooks(self) -> None:

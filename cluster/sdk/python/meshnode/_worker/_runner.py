@@ -33,6 +33,7 @@ from .._state._files import Files, View, current_view
 from .._threads import current_observer
 from .._values import _exceptions, _json, _results
 from .._values._exact import check_result
+from .._values._inputs import with_input_note
 from ._handler import Handler
 
 log = logging.getLogger("meshnode")
@@ -165,7 +166,8 @@ class Runner(Execution):
     async def _execute(self, context: Context) -> bytes | None:
         handler = self.handler
         self.enter(Scope(handler.package, self.timeouts))
-        value = handler.parse_input(self.frame.get("input"))
+        given = self.frame.get("input")
+        value = with_input_note(handler.parse_input(given), given, self.frame.get("context"))
         if not handler.streaming:
             output = await handler(value, context, self._ending)
             self.awaits.check_at_end()

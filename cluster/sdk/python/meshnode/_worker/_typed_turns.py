@@ -96,8 +96,7 @@ class TypedTurns:
             adapter, what = signature.reply_adapter, f"the reply of {signature.title}"
             data = _json.encode_valid(reply := _json.validate(reply, adapter, what), adapter, what)
             if adapter is not None and "reply" in exact:
-                note = check_result(reply, data, adapter, what)
-                turn.reply_note = note if exact["reply"] == "noted" else None
+                turn.reply_note = check_result(reply, data, adapter, what)
             return _json.decode(data)
 
         return execute
