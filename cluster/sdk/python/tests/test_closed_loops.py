@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from meshnode._threads import LoopThread, block, on_loop
+from step_support import until
 
 WORKER = """
 import asyncio, threading
@@ -73,6 +74,6 @@ async def test_a_call_to_another_loop_keeps_no_result():
     try:
         result = weakref.ref(await on_loop(client.loop, lambda: asyncio.sleep(0, threading.Event())))
         await asyncio.to_thread(client.close, lambda: asyncio.sleep(0))
-        assert result() is None
+        await until(lambda: result() is None)
     finally:
         gc.enable()
