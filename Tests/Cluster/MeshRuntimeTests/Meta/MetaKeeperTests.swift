@@ -353,12 +353,11 @@ struct VersionRaiseTests {
 
     @Test("a member without replicas blocks it only while it runs")
     func away() throws {
-        var mesh = Self.mixed(members: 4)
-        var admitted = try #require(mesh.state.member(Mesh.node(4)))
-        admitted.role = .withoutReplicas
+        var mesh = Mesh(members: 4)
+        mesh.members[3].supports = MeshVersion.previous
         mesh.members[3].labels = [ReplicaRole.requestTag]
-        mesh.apply(.admit(admitted))
         Self.settle(&mesh)
+        #expect(try #require(mesh.state.member(Mesh.node(4))).role == .withoutReplicas)
         #expect(mesh.state.entryVersion == MeshVersion.previous)
         mesh.members[3].health = .dead(since: mesh.now)
         Self.settle(&mesh)
