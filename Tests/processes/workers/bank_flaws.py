@@ -33,7 +33,7 @@ def send_wrongly(ctx: ActorContext, *arguments: Any, **options: Any) -> None:
             del message["on_error"]
 
 
-async def with_refused_state(turns: TypedTurns, instance: Any, newer_versions: Sequence[str], action: Action) -> Any:
+async def with_refused_state(turns: TypedTurns, instance: Any, newer: Sequence[str], turn: Any, action: Action) -> Any:
     async def act() -> Any:
         instance.state = held.pop(instance.ctx.path, instance.state)
         try:
@@ -42,7 +42,7 @@ async def with_refused_state(turns: TypedTurns, instance: Any, newer_versions: S
             held[instance.ctx.path] = copy.deepcopy(instance.state)
             raise
 
-    return await with_state(turns, instance, newer_versions, act if flaw_of(instance.ctx) == "keep" else action)
+    return await with_state(turns, instance, newer, turn, act if flaw_of(instance.ctx) == "keep" else action)
 
 
 async def migrate_twice(turns: TypedTurns, instance: Any, keys: Any) -> None:
