@@ -71,7 +71,8 @@ class Testbed:
         return run(DOCKER, "exec", self.ids[n], *command, allow=allow)
 
     def status(self, n):
-        return json.loads(self.node(n, "meshnode", "status", "--format", "json").stdout)
+        """Also of a node that is cut off, where the command prints the status and exits with 1."""
+        return json.loads(self.node(n, "meshnode", "status", "--format", "json", allow=(0, 1)).stdout)
 
     def states(self, n):
         return server_states(self.status(n))
