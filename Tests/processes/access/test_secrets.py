@@ -2,6 +2,7 @@
 
 import base64
 import json
+import os
 import sys
 import unittest
 
@@ -30,6 +31,7 @@ PLAIN = {"REGION": "eu-central-1", "PLACEHOLDER": "not-needed"}
 SETTINGS = {"REGION": PLAIN["REGION"], "SSL_CERT_DIR": "/etc/ssl/certs"}
 # No definition names these, so the node would not redact them.
 FOREIGN = {"AWS_SECRET_ACCESS_KEY": "made-up-0123456789", "DATABASE_URL": "postgres://db.invalid/shop"}
+FOREIGN["OTEL_EXPORTER_OTLP_HEADERS"] = "x-key=made-up-9876543210"
 PRINT_ALL = "import json, os; print(json.dumps(dict(os.environ)))"
 MCP_SERVER = """
 import json, os, sys
@@ -72,6 +74,7 @@ class Secrets(AgentCase):
         cls.addClassCleanup(cls.mesh.close)
         capture = {"OTEL_INSTRUMENTATION_GENAI_CAPTURE_MESSAGE_CONTENT": "true"}
         variables = {**SECRETS, **PLAIN, **SETTINGS, **FOREIGN, "MESHNODE_INHERIT": "REGION, OTHER_HOOK"}
+        variables["PYENV_ROOT"] = os.environ.get("PYENV_ROOT", "/opt/pyenv")
         cls.node = cls.mesh.create("alpha", environment={**variables, **cls.collector.environment, **capture})
         cls.nodes = [cls.node]
         cls.mesh.wait_replicas()
@@ -255,6 +258,7 @@ class Secrets(AgentCase):
         self.succeed(self.node.command("apply", "-f", "-", input=text))
         variables = json.loads(self.succeed(self.node.command("call", "/plain/a", "--data", "{}")).stdout)
         self.assertEqual(variables.keys() & {*SETTINGS, *FOREIGN, "OTHER_MODEL_KEY"}, set(SETTINGS))
+        self.assertLessEqual({"PYENV_ROOT", "OTEL_EXPORTER_OTLP_ENDPOINT"}, variables.keys())
 
 
 class PushCredentials(ProtocolCase):

@@ -9,16 +9,20 @@ package struct Inheritance: Sendable {
     /// Without these, few programs work.
     private static let basics = ["PATH", "HOME", "USER", "LANG", "LC_*", "TZ", "TMPDIR"]
 
-    /// Where the machine has its interpreters, proxies, certificates and GPUs. Every list includes these.
+    /// Where the machine has its interpreters, proxies, certificates, GPUs and collector. Every list includes these.
     private static let settings: [String] = [
         "LOGNAME", "SHELL", "LANGUAGE", "TZDIR", "XDG_*", "LD_LIBRARY_PATH", "PYTHON*", "VIRTUAL_ENV", "JAVA_HOME",
         "NODE_PATH", "NODE_OPTIONS", "NODE_ENV", "MESHNODE_DATA", "MESHNODE_PYTHON", "MESHNODE_NODEJS", "MESHNODE_SDK",
-        "MESHNODE_STATE", "MESHLOCAL_*",
+        "MESHNODE_STATE", "MESHLOCAL_*", "PYENV_*", "CONDA_PREFIX",
         "HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY", "NO_PROXY", "http_proxy", "https_proxy", "all_proxy", "no_proxy",
         "NODE_USE_ENV_PROXY", "SSL_CERT_FILE", "SSL_CERT_DIR", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE",
         "NODE_EXTRA_CA_CERTS", "GIT_SSL_CAINFO",
         "CUDA_*", "NVIDIA_VISIBLE_DEVICES", "NVIDIA_DRIVER_CAPABILITIES", "NCCL_*", "ROCM_*", "ROCR_*", "HIP_*",
         "HSA_*", "GGML_*", "VK_DRIVER_FILES", "VK_ICD_FILENAMES", "ONEAPI_*", "ZES_*", "ZE_AFFINITY_MASK", "OMP_*",
+        // The exporter's headers hold credentials, so they are not among these.
+        "OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_EXPORTER_OTLP_PROTOCOL", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT",
+        "OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "OTEL_TRACES_*", "OTEL_SERVICE_NAME", "OTEL_RESOURCE_ATTRIBUTES",
+        "OTEL_SDK_DISABLED",
     ]
 
     /// For a program whose definition has no `inherit`.
