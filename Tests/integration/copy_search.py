@@ -26,7 +26,7 @@ def change(copied: Copied, chance: random.Random) -> str:
     elif action == "rewind":
         copied.rewind(chance.choice(questions), session, owner)
     elif action == "delete":
-        copied.fetch(owner, "DELETE", copied.path(session) + chance.choice(["?runs=false", ""]), status=204)
+        copied.fetch(owner, "DELETE", copied.path(session) + chance.choice(["?runs=false", "?runs=true"]), status=204)
     elif action == "erase":
         copied.fetch(owner, "DELETE", "/v1/users/" + quote(f"user of {copied.agent}"))
     else:

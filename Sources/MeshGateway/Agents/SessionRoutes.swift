@@ -89,7 +89,14 @@ public struct SessionRoutes: RouteGroup {
 
     private func delete(_ request: RoutedRequest) async throws -> Response {
         let (service, name, agent) = (try request.owned(self.engine), request["session"], request["name"])
-        if try request.flag("runs") || request.query["runs"] == nil {
+        // Either default would be wrong for someone: one loses runs, and the other leaves memories that reach prompts.
+        guard request.query["runs"] != nil else {
+            throw MeshError(
+                .invalidArgument, "nothing was deleted, because the request does not say whether to delete the runs",
+                hint: "add ?runs=true to delete them with their memories, or ?runs=false to keep them; "
+                    + "an older command line or SDK must be upgraded for that")
+        }
+        if try request.flag("runs") {
             let memory = try self.tools.memory().owned(by: service.caller.id)
             try await service.sessions.deleteSession(name, of: agent, withRunsAnd: memory)
         } else {

@@ -331,6 +331,7 @@ def routes_in(text):
 ROUTES = {route: roles for roles, text in TABLE.items() for route in routes_in(text)}
 CLOSED = set(routes_in(WHOLE_MESH))
 PUT_FILES = ("PUT", "/v1/agents/{name}/sessions/{session}/workspace")
+DELETE_SESSION = ("DELETE", "/v1/agents/{name}/sessions/{session}")
 WORKSPACE = {"name": "workspace", "type": "builtin"}
 # A body with which a route gets as far as looking for its run.
 BODIES = {
@@ -413,6 +414,7 @@ class RouteTable(AccessCase):
                     body = BODIES.get(path, {"approver": "eve"}) if method in ("POST", "PATCH") else None
                     target = filled(path, id=id_at(path, run), name=agent, session="ann")
                     target += "?path=x" if "/workspace" in path else ""
+                    target += "?runs=true" if (method, path) == DELETE_SESSION else ""
                     response = self.fetch(key, method, target, body, status=None)
                     self.assertNotIn(b"private words", response.body)
                     if path.endswith("{session}/workspace/versions"):
@@ -479,6 +481,7 @@ class RouteTable(AccessCase):
                 target = filled(path, id=id_at(path, run), name=name, session="ann", user="ann")
                 target += next((query for start, query in queries.items() if path.startswith(start)), "")
                 target += "?path=x" if "/workspace" in path else ""
+                target += "?runs=true" if (method, path) == DELETE_SESSION else ""
                 body = bodies.get(path, {"approver": "eve"}) if method in ("POST", "PUT", "PATCH") else None
                 with self.subTest(f"{method} {path} as {role}"):
                     is_closed = (method, path) in CLOSED

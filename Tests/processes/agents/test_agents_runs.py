@@ -304,7 +304,7 @@ class Sessions(AgentCase):
             [("user", "one"), ("assistant", "re: one"), ("user", "two"), ("assistant", "re: two")],
         )
 
-        self.assertIn(self.node.request("DELETE", f"/v1/agents/{agent}/sessions/ann").status, (200, 204))
+        self.request("DELETE", f"/v1/agents/{agent}/sessions/ann?runs=false", status=204)
         self.ask(agent, "three", session="ann")
         self.assertEqual(model.requests[-1].contents("user"), ["three"])
         self.assertEqual(len(self.wait_conversation(agent, "bob", 2)), 2)

@@ -260,7 +260,7 @@ class Conversation:
         self.http("delete a run", "DELETE", f"/v1/runs/{parent}")
         self.node.wait_until("the child is deleted", lambda: send(self.node, "GET", f"/v1/runs/{child}")[0] == 404)
         self.http("deleted run", "GET", f"/v1/runs/{parent}")
-        self.http("delete a session", "DELETE", "/v1/agents/job/sessions/ann")
+        self.http("delete a session", "DELETE", "/v1/agents/job/sessions/ann?runs=false")
 
     def store(self) -> None:
         self.http("put a key", "PUT", "/v1/kv/a.b?revision=0", b"text")

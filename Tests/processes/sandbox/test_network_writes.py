@@ -237,7 +237,7 @@ class Worker(Endings, WriteCase):
     def setUp(self):
         super().setUp()
         self.name = "borrow"
-        self.addCleanup(self.node.request, "DELETE", "/v1/agents/borrow/sessions/s")
+        self.addCleanup(self.node.request, "DELETE", "/v1/agents/borrow/sessions/s?runs=false")
 
     def begin(self, *calls, **fields):
         return super().begin(*calls, context={"lender": self.writer}, **fields)

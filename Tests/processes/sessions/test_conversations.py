@@ -606,7 +606,10 @@ class Rewinding(TalkCase):
         other = self.ask(talk.agent, "my name is nougat", session="other", user="ann")["id"]
         run = talk.ask("my code is praline", user="ann")["id"]
         self.runs("q=praline", 1)
-        self.request("DELETE", talk.path, status=204)
+        self.assertIn("?runs=false", self.request("DELETE", talk.path, status=400)["error"]["hint"])
+        for path in f"/v1/runs/{run}", talk.path:
+            self.get(path)
+        self.request("DELETE", f"{talk.path}?runs=true", status=204)
         self.assertEqual(self.get("/v1/runs?q=praline")["runs"], [])
         for path, status in ((f"/v1/runs/{run}", 404), (talk.path, 404), (f"/v1/runs/{other}", 200)):
             self.get(path, status=status)

@@ -213,7 +213,7 @@ class StoreChecks:
         self.assertEqual(len(copied.wait_equal()), 3)
         copied.fetch(owner, "DELETE", "/v1/users/" + quote("zoë"))
         self.assertEqual(list(copied.wait_equal()), [("messages", "", "ann")])
-        copied.fetch("", "DELETE", copied.path("ann"), status=204)
+        copied.fetch("", "DELETE", copied.path("ann") + "?runs=false", status=204)
         self.assertEqual((copied.wait_equal(), copied.failures()), ({}, 0))
 
     def test_a_turn_writes_only_its_own_rows(self) -> None:

@@ -166,7 +166,7 @@ class Rules:
         self.copy("get", top := self.directory())
         shutil.rmtree(top)
         self.assertEqual((self.copy("get", top), contents(top)), ([], files))
-        self.request("DELETE", self.workspace.removesuffix("/workspace"), status=204)
+        self.request("DELETE", self.workspace.removesuffix("/workspace") + "?runs=false", status=204)
         self.assertEqual((self.copy("put", top), self.files(self.workspace)), ([], files))
 
     def test_files_of_every_size_are_recognized_without_a_record(self):

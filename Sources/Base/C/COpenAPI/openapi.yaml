@@ -199,10 +199,10 @@ paths:
     delete:
       operationId: deleteSession
       tags: [Runs]
-      summary: Delete a conversation with its files and its runs.
+      summary: Delete a conversation and its files, with or without its runs.
       parameters:
         - {$ref: '#/components/parameters/Owner'}
-        - {name: runs, in: query, schema: {type: boolean, default: true}, description: "With false, keep its runs, the memories that they made, its cache_store entries, and the children's sessions that only its runs have filled."}
+        - {name: runs, in: query, required: true, schema: {type: boolean}, description: "Whether to also delete its runs, the memories that they made, its cache_store entries, and the children's sessions that only its runs have filled."}
       responses: {'204': {description: Done}, default: *error}
   /v1/agents/{name}/sessions/{session}/rewind:
     parameters: [{$ref: '#/components/parameters/Name'}, {$ref: '#/components/parameters/Session'}]
