@@ -13,9 +13,9 @@ struct DevCommand: AsyncParsableCommand {
         commandName: "dev", abstract: "Run a local mesh, and apply a directory's definitions as you save them.",
         discussion: """
             Programs named by the definitions run in the directory. Its Python and TypeScript files that declare agents \
-            or actors run as workers, and restart when you save. Nodes and workers get the variables of its .env. Commands \
-            in other terminals find the mesh without flags. Each directory has its own mesh, whose data is kept between \
-            starts. Ctrl-C stops it.
+            or actors run as workers, and restart when you save. These workers and the nodes get the variables of its .env. \
+            Commands in other terminals find the mesh without flags. Each directory has its own mesh, whose data is kept \
+            between starts. Ctrl-C stops it.
             """)
 
     /// How long the nodes of a killed `dev` may need to stop.
