@@ -167,8 +167,8 @@ class Trial:
             is_named = "/value" in self.refused[way] or "field" in self.refused[way] or "utf-8" in self.refused[way]
             is_right = is_named and not self.shape.is_everyday and way not in self.arrived
             return "refused" if is_right else f"seed {self.seed}, {way}: refused with {self.refused[way]}"
-        # The JSON of a child's input and of a run's output is all that travels.
-        options = {"has_notes": way not in ("child", "output"), "is_public": way == "output"}
+        # The JSON of a run's output is all that travels.
+        options = {"has_notes": way != "output", "is_public": way == "output"}
         sent, got = described(self.value, **options), described(self.arrived[way], **options)
         return "equal" if sent == got else f"seed {self.seed}, {way}: {sent} has become {got}"
 

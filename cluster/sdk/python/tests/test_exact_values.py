@@ -484,7 +484,8 @@ async def test_an_input_and_a_reply_are_exact_in_a_run_also_by_name() -> None:
     async def parent(ctx: Context) -> None:
         reply = await ctx.call(Room.at("a").booked())
         await ctx.ask_human("Go?")
-        seen.append((reply.at.tzinfo, reply.model_fields_set, {"a": 1}))
+        await ctx.call(child, reply, context={"a": 1})
+        await ctx.call("child", reply, context={"a": 1})
 
     async with FakeNode(mesh) as node:
         await (run := await mesh.start(parent)).wait()
@@ -493,7 +494,7 @@ async def test_an_input_and_a_reply_are_exact_in_a_run_also_by_name() -> None:
         await run.result()
         async with serving_through(caller := Mesh(), node.socket):
             await caller.call("child", given, context={"a": 1})
-        assert seen == [(PARIS, {"at", "city"}, {"a": 1})] * 2
+        assert seen == [(PARIS, {"at", "city"}, {"a": 1})] * 3
 
         # A context that a run has passed on has the note of another input.
         context = next(each for each in node.runs.values() if each.agent == "child").request["context"]

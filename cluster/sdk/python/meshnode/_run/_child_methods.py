@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 from .._errors import InvalidInput, InvalidOutput
 from .._values import _json
 from .._values._durations import Seconds, milliseconds
-from .._values._inputs import input_loss
+from .._values._inputs import input_loss, noted_context
 from .._values._losses import Loss
 from .._values._targets import Target, agent_name, input_type
 from .._values._usage import Budget, run_options
@@ -124,6 +124,7 @@ class ChildMethods(CurrentRun):
         # A copy, since the caller may change the input before it awaits the call.
         copied, loss = _json.decode(encoded), _json.loss_in(fields, encoded)
         loss = loss or input_loss(input, copied["input"], input_type(agent))
+        copied |= noted_context(input, copied["input"], copied.get("context"))
         return self._scope().key(name), copied, loss
 
     async def _call(self, key: str, fields: dict[str, Any], loss: Loss | None, convert: Callable[[Any], T]) -> T:
