@@ -23,6 +23,8 @@ struct RunCall: Sendable {
     let options: JSONObject
     /// The body had `query`, and gets Astromesh's answer.
     private var isAstromesh: Bool
+    /// The answer has the note of the output.
+    private let isExact: Bool
 
     init(_ request: RoutedRequest, for service: AgentService) throws(MeshError) {
         do { try AgentLimits.checkUnparsed(request.body, as: "the input", except: "files") } catch {
@@ -31,6 +33,7 @@ struct RunCall: Sendable {
         guard let body = (try? JSON.decode(JSONValue.self, from: request.body))?.object else {
             throw MeshError(.invalidArgument, "the body is not a JSON object", hint: Self.example)
         }
+        self.isExact = request.headers[.exact] == "true"
         self.options = body.filter { !["input", "files", "on_busy"].contains($0.key) }
         self.isAstromesh = body["query"] != nil && body["input"] == nil
         let (inputField, sessionField) = self.isAstromesh ? ("query", "session_id") : ("input", "session")
@@ -190,7 +193,12 @@ struct RunCall: Sendable {
     }
 
     /// The answer for a run that has ended or needs input.
-    func response(for run: RunHistory) -> Response { self.isAstromesh ? .astromesh(run) : .json(run.view) }
+    func response(for run: RunHistory) -> Response {
+        guard !self.isAstromesh else { return .astromesh(run) }
+        var view = run.view
+        if self.isExact { view.exact = run.outputNote }
+        return .json(view)
+    }
 }
 
 extension HTTPField.Name {

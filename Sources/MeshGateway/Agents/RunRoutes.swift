@@ -26,8 +26,10 @@ public struct RunRoutes: RouteGroup {
             .get, "/v1/runs/{id}", label: "runs", teams: .scoped, access: .answer, query: ["follow", "steps", "page"],
             on: self.engine
         ) {
+            let isExact = $0.headers[.exact] == "true"
             let view = try await $0.agents(self.engine).questions
-                .view(ofRun: $0["id"], follows: $0.flag("follow"), page: Self.page(of: $0)).noting(pauseOf: self.engine)
+                .view(ofRun: $0["id"], follows: $0.flag("follow"), isExact: isExact, page: Self.page(of: $0))
+                .noting(pauseOf: self.engine)
             return .json(view.abridged(to: try Self.stepLimit(of: $0)))
         }
         routes.add(.get, "/v1/runs/{id}/descendants", label: "runs", teams: .scoped, access: .read, on: self.engine) {

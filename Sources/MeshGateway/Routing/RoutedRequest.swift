@@ -11,6 +11,7 @@ extension HTTPField.Name {
     static let deadline = Self("Meshnode-Deadline-Ms") ?? .eTag
     static let waitLimit = Self("Meshnode-Patience-Ms") ?? .eTag
     static let delivery = Self("Meshnode-Delivery") ?? .eTag
+    static let exact = Self("Meshnode-Exact") ?? .eTag
     static let sender = Self("Meshnode-Sender") ?? .eTag
     static let delay = Self("Meshnode-Delay-Ms") ?? .eTag
     static let priority = Self("Meshnode-Priority") ?? .eTag

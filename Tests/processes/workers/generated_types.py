@@ -48,31 +48,31 @@ class Shape(NamedTuple):
     """Its values must come back. Those of other shapes may also be refused."""
 
 
-def described(value: Any, *, has_notes: bool = True, is_public: bool = False) -> Any:
-    """Plain data that is equal only for equal values. Without `has_notes`, it has only what JSON can say.
+def described(value: Any, *, is_public: bool = False) -> Any:
+    """Plain data that is equal only for equal values.
 
     In a public value, a field with the annotation `Any` is JSON data.
     """
 
     def inner(part: Any) -> Any:
-        return described(part, has_notes=has_notes, is_public=is_public)
+        return described(part, is_public=is_public)
 
     kind = type(value).__name__
     if isinstance(value, BaseModel):
-        given = sorted(value.model_fields_set) if has_notes else None
+        given = sorted(value.model_fields_set)
         untyped = {name for name, field in type(value).model_fields.items() if is_public and field.annotation is Any}
         fields = {name: to_json(part) if name in untyped else inner(part) for name, part in value}
         return kind, fields, given, inner(value.__pydantic_private__)
     if dataclasses.is_dataclass(value):
         return kind, inner(vars(value))
     if isinstance(value, datetime):
-        return kind, value.isoformat(), getattr(value.tzinfo, "key", None) if has_notes else None
+        return kind, value.isoformat(), getattr(value.tzinfo, "key", None)
     if isinstance(value, dict):
         return kind, sorted(((inner(key), inner(part)) for key, part in value.items()), key=repr)
     if isinstance(value, set | frozenset):
         return kind, sorted(map(inner, value), key=repr)
     if isinstance(value, list | tuple | deque):
-        return kind, [*map(inner, value)], getattr(value, "maxlen", None) if has_notes else None
+        return kind, [*map(inner, value)], getattr(value, "maxlen", None)
     return kind, repr(value.get_secret_value() if isinstance(value, SecretStr) else value)
 
 

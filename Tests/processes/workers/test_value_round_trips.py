@@ -6,8 +6,10 @@ import copy
 import logging
 import os
 from collections import Counter
+from datetime import datetime
 from typing import Any
 from unittest import mock
+from zoneinfo import ZoneInfo
 
 from agent_support import AgentCase
 from generated_types import described, generate
@@ -20,8 +22,10 @@ from meshnode._values import _exact, _notes
 logging.getLogger("meshnode").setLevel(logging.CRITICAL)
 FIRST_SEED, SEEDS = int(os.environ.get("VALUE_SEED", "0")), int(os.environ.get("VALUE_SEEDS", "100"))
 AT_ONCE = 25
-WAYS = ("state", "argument", "reply", "callback", "input", "child", "answer", "step", "output")
-"""A `child` gets an input from a run, and an `answer` is a reply to a run."""
+OUTPUTS = ("output", "handle", "ephemeral", "result")
+"""A client's call gets an `output`, and a parent a `result`."""
+WAYS = ("state", "argument", "reply", "callback", "input", "child", "start", "successor", "answer", "step", *OUTPUTS)
+"""A `child` gets an input from a run, and a `start` from an actor. An `answer` is a reply to a run."""
 
 
 class Trial:
@@ -81,6 +85,13 @@ class Trial:
                 self.ctx.send(self.me.nothing(), on_reply=self.me.hear(trial.given()))
 
             @method
+            async def launch(self) -> None:
+                self.ctx.start(trial.agents["start"], trial.given(), on_error=self.me.fail())
+
+            async def fail(self) -> None:
+                trial.refused["start"] = f"{self.ctx.error.code}: {self.ctx.error.message}"
+
+            @method
             async def nothing(self) -> None: ...
 
             async def hear(self, value: kind) -> None:
@@ -100,6 +111,20 @@ class Trial:
         async def parent(ctx: Context) -> None:
             await ctx.call(self.agents["child"], self.given())
 
+        async def start(value: kind) -> None:
+            self.arrived["start"] = value
+
+        async def successor(value: kind | None, ctx: Context) -> None:
+            if value is None:
+                await ctx.continue_as_new(self.given())
+            self.arrived["successor"] = value
+
+        async def result(ctx: Context) -> None:
+            value = await ctx.call(self.agents["output"])
+            self.arrived.setdefault("live result", value)
+            await ctx.sleep(2.1)
+            self.arrived["result"] = value
+
         async def answer(ctx: Context) -> None:
             self.arrived["answer"] = await ctx.call(self.porter.at().give())
 
@@ -111,7 +136,7 @@ class Trial:
         async def output() -> kind:
             return self.given()
 
-        functions = input, child, parent, answer, step, output
+        functions = input, child, parent, start, successor, result, answer, step, output
         return {each.__name__: self.mesh.agent(f"{self.name}.{each.__name__}")(each) for each in functions}
 
     async def send(self, way: str) -> None:
@@ -153,6 +178,27 @@ class Trial:
     async def _send_child(self) -> None:
         await self.mesh.call(self.agents["parent"])
 
+    async def _send_start(self) -> None:
+        async def has_arrived() -> bool:
+            return "start" in self.arrived or "start" in self.refused
+
+        await self.mesh.ask(self.porter.at().launch())
+        await eventually(has_arrived)
+
+    async def _send_successor(self) -> None:
+        await self.mesh.call(self.agents["successor"])
+
+    async def _send_result(self) -> None:
+        await self.mesh.call(self.agents["result"])
+        live, replayed = (described(self.arrived[each], is_public=True) for each in ("live result", "result"))
+        assert live == replayed, f"seed {self.seed}: a replay got {replayed}, and not {live}"
+
+    async def _send_handle(self) -> None:
+        self.arrived["handle"] = await (await self.mesh.start(self.agents["output"])).result()
+
+    async def _send_ephemeral(self) -> None:
+        self.arrived["ephemeral"] = await self.mesh.call(self.agents["output"], delivery="ephemeral")
+
     async def _send_answer(self) -> None:
         await self.mesh.call(self.agents["answer"])
 
@@ -167,9 +213,7 @@ class Trial:
             is_named = "/value" in self.refused[way] or "field" in self.refused[way] or "utf-8" in self.refused[way]
             is_right = is_named and not self.shape.is_everyday and way not in self.arrived
             return "refused" if is_right else f"seed {self.seed}, {way}: refused with {self.refused[way]}"
-        # The JSON of a run's output is all that travels.
-        options = {"has_notes": way != "output", "is_public": way == "output"}
-        sent, got = described(self.value, **options), described(self.arrived[way], **options)
+        sent, got = (described(each, is_public=way in OUTPUTS) for each in (self.value, self.arrived[way]))
         return "equal" if sent == got else f"seed {self.seed}, {way}: {sent} has become {got}"
 
 
@@ -192,6 +236,30 @@ class RoundTrips(AgentCase):
         self.assertFalse(verdicts, "\n".join(verdicts))
         self.assertGreater(equal, len(WAYS) * SEEDS / 2)
         self.assertGreater(refused, len(WAYS) * SEEDS / 20)
+
+    def test_a_large_output_keeps_its_note_and_a_plain_caller_sees_none(self) -> None:
+        mesh, seen = Mesh(data=self.node.data, drain_timeout=2), []
+        moment = datetime(2027, 3, 24, 9, tzinfo=ZoneInfo("Europe/Paris"))
+
+        @mesh.agent
+        async def many_times() -> list[datetime]:
+            return [moment] * 20_000
+
+        @mesh.agent
+        async def reads_times(ctx: Context) -> None:
+            seen.append({each.tzinfo for each in await ctx.call(many_times)})
+            await ctx.sleep(2.1)
+
+        async def main() -> str:
+            async with mesh:
+                await mesh.call(reads_times)
+                run = await mesh.start(many_times)
+                seen.append({each.tzinfo for each in await run.result()})
+                return run.id
+
+        view = self.get(f"/v1/runs/{asyncio.run(main())}")
+        self.assertEqual(seen, [{moment.tzinfo}] * max(2, len(seen)))
+        self.assertEqual((view["output"][0], "exact" in view), (moment.isoformat(), False))
 
     def test_it_catches_planted_bugs(self) -> None:
         bugs = {

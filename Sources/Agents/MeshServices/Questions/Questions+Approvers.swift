@@ -9,10 +9,11 @@ extension Questions {
     /// The run, or only its questions if the caller may do no more than answer them. `text` may be a prefix of the id.
     ///
     /// - Parameters:
+    ///   - isExact: the view has the note of the output.
     ///   - rereadsLeft: how often it follows a run that has continued while it was being read.
     ///   - makePage: makes the page of steps that the view has, or nil for all of them.
     package func view(
-        ofRun text: String, follows: Bool = false, rereadsLeft: Int = 16,
+        ofRun text: String, follows: Bool = false, isExact: Bool = false, rereadsLeft: Int = 16,
         page makePage: (RunRecord) throws -> JournalPage? = { _ in nil }
     )
         async throws -> RunView
@@ -25,10 +26,12 @@ extension Questions {
                 of: resolve(self.service.search.runID(for: text)), detail: .shown, page: makePage)
         else { return Self.questionsOnly(of: try await self.outsidersRun(text, resolve), for: [self]) }
         if follows, run.record.continuation != nil, rereadsLeft > 0 {
-            return try await self.view(ofRun: text, follows: true, rereadsLeft: rereadsLeft - 1, page: makePage)
+            return try await self.view(
+                ofRun: text, follows: true, isExact: isExact, rereadsLeft: rereadsLeft - 1, page: makePage)
         }
         await ProviderWaits.addOutage(to: &run.record, through: self.service.actors)
         var view = page.map { run.view(ofStepsIn: $0.range) } ?? run.view
+        if isExact { view.exact = run.outputNote }
         view.page = page.map(RunView.Page.init)
         await self.service.reader.addHolders(to: &view, of: run.record)
         if view.stalled != nil, StepAudience(self.service, reading: run.record) == .operators {

@@ -66,6 +66,7 @@ paths:
       parameters:
         - {$ref: '#/components/parameters/IdempotencyKey'}
         - {$ref: '#/components/parameters/Delivery'}
+        - {$ref: '#/components/parameters/Exact'}
         - {$ref: '#/components/parameters/Traceparent'}
         - {$ref: '#/components/parameters/LastEventID'}
         - {$ref: '#/components/parameters/ProviderName'}
@@ -480,7 +481,7 @@ paths:
       operationId: getRun
       tags: [Runs]
       summary: Read a run.
-      parameters: [{$ref: '#/components/parameters/Steps'}, {$ref: '#/components/parameters/Follow'},
+      parameters: [{$ref: '#/components/parameters/Steps'}, {$ref: '#/components/parameters/Follow'}, {$ref: '#/components/parameters/Exact'},
                    {name: page, in: query, schema: {type: string}, description: 'A number from 1, or `last`. Gives only the steps of that page, about 500.'}]
       responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Run'}}}}, default: *error}
     delete:
@@ -3600,6 +3601,7 @@ components:
       in: header
       schema: {enum: [durable, ephemeral]}
       description: 'An ephemeral request is not stored, and executes at most once.'
+    Exact: {name: Meshnode-Exact, in: header, schema: {type: boolean}, description: The run in the answer has `exact`. It is for SDKs.}
     Traceparent: {name: traceparent, in: header, schema: {type: string}, description: W3C trace context. An invalid value is ignored.}
     LastEventID: {name: Last-Event-ID, in: header, schema: {type: string}, description: The stream continues after this event.}
     ProviderName: {name: Meshnode-Provider-Name, in: header, schema: {type: string}, description: The provider of `Meshnode-Provider-Key`.}
@@ -3789,6 +3791,7 @@ components:
          joined: {type: string, description: "The run that has taken its message. It ends with that run's status and output, and has no usage."},
          ticket: {type: object, required: [title], properties: {title: {type: string}, url: {type: string}}, description: "Of a ticket's run. A listing may lack it."},
          questions_only: {type: boolean, description: The caller may read no more of the run than its questions.},
+         exact: {type: string, description: An SDK's note on what the JSON of the output lacks. Only with `Meshnode-Exact`.},
          withheld: {type: boolean, description: The guardrails of a run above it keep its values from this caller.},
          discards: {type: array, items: {type: string}, description: The completed steps that a retry does not keep. Only in its answer.},
          stalled: {type: [object, 'null'], required: [step, reason], properties: {step: {type: [string, 'null']}, reason: {type: string},

@@ -64,6 +64,9 @@ struct ActorStarter: SharedHandler {
             return AgentError(.invalidInput, "the node cannot read the input", hint: "a number may be too large")
         }
         var start = RunStart(agent: request.agent, input: input, session: request.session)
+        if let note = request.exact, self.engine.readsNotes(request.agent) {
+            start.variables[InputNote.key] = try? JSON.decode(JSONValue.self, from: Array(note.utf8))
+        }
         (start.id, start.identity) = (request.run, request.run)
         (start.actor, start.callbacks) = (request.actor, request.callbacks)
         if !trace.isEmpty { start.callbacks?.trace = trace }

@@ -40,15 +40,17 @@ extension Attempt: RunHost {
         var start = self.state.withLock { StepStart(step, in: $0.history) }
         if self.children.withLock({ $0.areHidden }) { start.childCall?.isHidden = true }
         if let end = try await self.substitute(for: start, step) { return try Self.recorded(end).value }
-        let context: JSONValue = [child.session.map(JSONValue.string) ?? .null, .object(child.variables)]
-        let item = child.session == nil && child.variables.isEmpty ? nil : self.item(for: context)
+        // A retry must find a child that an SDK without notes has started.
+        let plain = InputNote.variables(child.variables, with: .none)
+        let context: JSONValue = [child.session.map(JSONValue.string) ?? .null, .object(plain)]
+        let item = child.session == nil && plain.isEmpty ? nil : self.item(for: context)
         let end = try await self.placeAndWait(start, item: item) { start in
             let version = InheritedVersion(
                 of: child.agent, from: self.record.release == nil ? self.worker : nil,
                 in: self.service.engine)
+            let variables = self.service.engine.readsNotes(child.agent) ? child.variables : plain
             var request = try self.ownersService.request(
-                for: RunStart(
-                    agent: child.agent, input: child.input, variables: child.variables, session: child.session),
+                for: RunStart(agent: child.agent, input: child.input, variables: variables, session: child.session),
                 checksInput: version?.hasOwnContract != true)
             guard !self.service.namesTicket(session: request.session, of: child.agent) else {
                 throw MeshError(
@@ -83,6 +85,7 @@ extension Attempt: RunHost {
                 await self.warn("the answer of the child \(child.agent) was cut off at its token limit", at: step.key)
             }
         }
+        if let note = end.exact, self.worker != nil { self.children.withLock { $0.keep(note.value, at: step.key) } }
         let explained = self.explaining(end, of: start)
         try await self.enforceBudgets(afterChild: end)
         return try Self.recorded(explained).value
@@ -191,12 +194,13 @@ extension Attempt: RunHost {
     }
 
     /// Makes the run's completion start another with this input.
-    func continueAsNew(with input: JSONValue) throws {
+    func continueAsNew(with input: JSONValue, note: JSONValue?) throws {
         guard !self.service.settings.isEphemeral else {
             throw AgentError(.notDurable, "an ephemeral run cannot continue as a new run", hint: "make a durable call")
         }
         let record = self.record
-        let start = RunStart(agent: self.agent, input: input, variables: self.variables, session: self.session)
+        let variables = InputNote.variables(self.variables, with: note)
+        let start = RunStart(agent: self.agent, input: input, variables: variables, session: self.session)
         // The contract may be that of other code by now. If the input does not fit that code, the new run keeps this
         // run's version, and stalls if that has no worker.
         let fits = (try? self.service.check(start)) != nil

@@ -46,6 +46,15 @@ extension Attempt {
         self.inbox.signal.fire()
     }
 
+    /// The run ends with the note, unless its output is changed before that.
+    func keep(_ note: JSONValue, of output: JSONValue) {
+        guard self.service.settings.isEphemeral || self.service.engine.mesh.supports(.currentFormats) else { return }
+        self.state.withLock { $0.results.keep(note, of: output) }
+    }
+
+    /// The note of a child's output, once the call has returned.
+    func takeNote(ofChildAt key: String) -> JSONValue? { self.children.withLock { $0.takeNote(at: key) } }
+
     /// The function will not ask for the steps below the prefix.
     func skip(prefix: String) {
         self.change { state in

@@ -186,7 +186,9 @@ package final class Attempt: Sendable {
                 if caller != nil { end.isHandedOver = true }
                 let command = RunActor.Command.finish(attempt: self.number, end: end, next: next)
                 if case .accepted = try await self.send(command, entries: entries), let caller {
-                    caller.inbox.add(StepEnd(key: caller.step, result: end.output).inheriting(end.findings))
+                    var step = StepEnd(key: caller.step, result: end.output)
+                    step.exact = end.exact
+                    caller.inbox.add(step.inheriting(end.findings))
                 }
                 return nil
             }
@@ -371,6 +373,8 @@ package final class Attempt: Sendable {
         case .success(let output):
             let step = output.string != nil && output.string == results.lastText?.text ? results.lastText?.key : nil
             var end = RunEnd(status: .completed, output: RawJSON(output), outputStep: step)
+            // The note could tell of what was redacted.
+            if let noted = results.noted, noted.output == output { end.exact = RawJSON(noted.note) }
             self.ownFiles.withLock { $0.add(to: &end) }
             return .finish(end)
         case .failure(let error):

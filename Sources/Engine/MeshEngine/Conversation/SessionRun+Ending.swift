@@ -113,9 +113,11 @@ extension SessionRun {
         var copies: [RunEnd] = []
         for _ in runs {
             var copy = RunEnd(status: end.status, output: output)
-            if output.bytes.count > Self.joinedOutputBytesMax {
-                copy.blob = try await self.attempt.actors.store(output: output)
+            copy.exact = end.exact
+            if output.bytes.count + (end.exact?.bytes.count ?? 0) > Self.joinedOutputBytesMax {
+                copy.blob = try await self.attempt.actors.store(output: output, exact: end.exact)
                 copy.output = nil
+                copy.exact = nil
             }
             copies.append(copy)
         }

@@ -302,6 +302,7 @@ package struct Retries: CallerService {
     func result(of run: RunHistory, as key: String, isUndoable: Bool) async throws -> StepEnd? {
         guard run.status == .completed else { return nil }
         var end = StepEnd(key: key, result: RawJSON(run.output ?? .null), at: run.end?.at ?? 0)
+        end.exact = run.end?.exact
         if isUndoable, !run.undoable.isEmpty || run.record.lineage?.undoable != nil {
             end.effects = .undoable(run: run.id)
         }

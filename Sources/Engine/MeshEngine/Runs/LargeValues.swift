@@ -14,8 +14,9 @@ private struct LargeValues: Codable {
     var files: [String: FileWrite]?
     var record: RawJSON?
     var changes: RawJSON?
+    var exact: RawJSON?
 
-    private enum CodingKeys: String, CodingKey { case value, variables, text, files, record, changes }
+    private enum CodingKeys: String, CodingKey { case value, variables, text, files, record, changes, exact }
 }
 
 /// Which of its large values a reader of a journal needs.
@@ -82,6 +83,7 @@ extension ActorClient {
         case .accepted: return .accepted(input: values.value ?? RawJSON.null, variables: values.variables)
         case .ended(var end):
             end.result = values.value
+            end.exact = values.exact
             end.text = values.text
             end.files = values.files
             end.blob = nil
@@ -90,6 +92,7 @@ extension ActorClient {
             return .ended(end)
         case .finished(var end):
             end.output = values.value
+            end.exact = values.exact
             end.blob = nil
             return .finished(end)
         default: return entry
@@ -110,9 +113,10 @@ extension ActorClient {
         case .finish(let attempt, let end, let next?):
             return .finish(attempt: attempt, end: end, next: try await self.storing(next))
         case .finish(let attempt, var end, nil):
-            let bytes = JSON.encode(LargeValues(value: end.output))
+            let bytes = JSON.encode(LargeValues(value: end.output, exact: end.exact))
             guard bytes.count > AgentLimits.inlineBytesMax else { return command }
             end.output = nil
+            end.exact = nil
             if end.outputStep == nil { end.blob = try await self.writeBlob(bytes) }
             // The parent may outlive this run.
             if hasParent { end.parentBlob = try await self.writeBlob(bytes) }
@@ -122,8 +126,8 @@ extension ActorClient {
     }
 
     /// For `RunEnd.blob`.
-    func store(output: RawJSON) async throws -> Blob {
-        try await self.writeBlob(JSON.encode(LargeValues(value: output)))
+    func store(output: RawJSON, exact: RawJSON?) async throws -> Blob {
+        try await self.writeBlob(JSON.encode(LargeValues(value: output, exact: exact)))
     }
 
     private func storing(_ request: RunRequest) async throws -> RunRequest {
@@ -139,12 +143,15 @@ extension ActorClient {
 
     package func storing(_ end: StepEnd) async throws -> StepEnd {
         let bytes = JSON.encode(
-            LargeValues(value: end.result, text: end.text, files: end.files, record: end.record, changes: end.changes))
+            LargeValues(
+                value: end.result, text: end.text, files: end.files, record: end.record, changes: end.changes,
+                exact: end.exact))
         guard bytes.count > AgentLimits.inlineBytesMax else { return end }
         var end = end
         end.blob = try await self.writeBlob(bytes)
         // An empty text tells readers that the blob has one.
         end.result = nil
+        end.exact = nil
         end.text = end.text.map { _ in "" }
         end.files = nil
         end.record = nil

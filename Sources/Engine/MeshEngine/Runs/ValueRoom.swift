@@ -28,7 +28,7 @@ package final class ValueRoom: Sendable {
 
     package func takes(_ end: StepEnd, ofKind kind: StepKind) -> Bool {
         var bytes = (end.blob?.size ?? 0) + (end.text?.utf8.count ?? 0)
-        for value in [end.result, end.record, end.changes] { bytes += value?.bytes.count ?? 0 }
+        for value in [end.result, end.exact, end.record, end.changes] { bytes += value?.bytes.count ?? 0 }
         if let files = end.files { bytes += JSON.encode(files).count }
         // A classifier's answer says what the run's steps must not show.
         let isNeeded =
@@ -49,7 +49,7 @@ extension StepEnd {
         end.changes = nil
         end.record = nil
         end.isAbridged = true
-        if !keepingResult { end.result = nil }
+        if !keepingResult { (end.result, end.exact) = (nil, nil) }
         return end
     }
 

@@ -15,7 +15,7 @@ struct DirectCall: Sendable {
     let lease: WorkerLease
 
     /// Nil unless the function has returned without a step, a chunk, usage or an error.
-    fileprivate func output(of start: RunStart) async throws -> JSONValue? {
+    fileprivate func end(of start: RunStart) async throws -> RunEnd? {
         var frame = NodeFrame.Run(start.agent, run: self.run, input: start.input, context: start.variables)
         frame.ephemeral = true
         frame.owner = self.request.owner
@@ -28,7 +28,10 @@ struct DirectCall: Sendable {
             outcome.usage?.usage ?? Usage() == Usage(), case let output = outcome.output ?? .null,
             (try? output.checkSize(as: "")) != nil
         else { return nil }
-        return await Secrets.within(self.request.definition.release) { Secrets.redactor.redact(output) }
+        let shown: JSONValue = await Secrets.within(self.request.definition.release) { Secrets.redactor.redact(output) }
+        var end = RunEnd(status: .completed, output: RawJSON(shown), at: wallClock())
+        if let note = outcome.exact, shown == output { end.exact = RawJSON(note) }
+        return end
     }
 }
 
@@ -44,19 +47,19 @@ extension AgentService {
             let lease = self.engine.workers?.takeSlot(for: self.engine.route(for: request), yieldsToOthers: true)
         else { return try await self.ephemeral { try await $0.call(start) } }
         let call = DirectCall(request: request, lease: lease)
-        let output: JSONValue?
+        let end: RunEnd?
         do {
             self.telemetry?.metrics.countExecuting(1)
             defer { self.telemetry?.metrics.countExecuting(-1) }
-            output = try await call.output(of: start)
+            end = try await call.end(of: start)
         }
-        if let output { return self.history(of: call, output: output) }
+        if let end { return self.history(of: call, end: end) }
         var start = start
         start.id = call.run
         return try await self.engine.ephemeral(continuing: call) { try await self.on($0).call(start) }
     }
 
-    private func history(of call: DirectCall, output: JSONValue) -> RunHistory {
+    private func history(of call: DirectCall, end: RunEnd) -> RunHistory {
         let request = call.request
         var record = RunRecord(agent: request.agent, fingerprint: "", created: call.created, retention: 0)
         record.owner = request.owner
@@ -67,7 +70,7 @@ extension AgentService {
         var history = RunHistory(id: call.run, record: record)
         history.apply(.accepted(input: request.input, variables: request.variables))
         history.apply(.attempt(AttemptStart(number: 1, host: "", node: call.lease.channel.node)))
-        history.apply(.finished(RunEnd(status: .completed, output: RawJSON(output), at: wallClock())))
+        history.apply(.finished(end))
         self.telemetry?.metrics.countRun(
             of: request.agent, status: .completed, milliseconds: UInt64(history.milliseconds ?? 0))
         return history

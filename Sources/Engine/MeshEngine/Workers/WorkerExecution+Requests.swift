@@ -17,7 +17,10 @@ extension WorkerExecution {
                     frame.agent, frame.input ?? .null, variables: frame.context ?? [:], session: frame.session,
                     timeout: frame.timeout.map(Duration.milliseconds), budget: frame.budget, key: key)
             }
-            return result(try await frame.stream == true ? self.streaming(call, key: key) : call())
+            let output = try await frame.stream == true ? self.streaming(call, key: key) : call()
+            var noted = NodeFrame.Result(output)
+            noted.exact = self.attempt.takeNote(ofChildAt: key)
+            return .result(noted)
         case .actor(let frame):
             let isLimited = self.channel.features.contains(WorkerKey.limitedFeature)
             return result(try await ActorStep(frame, at: key, of: self.attempt, isOfLimitedWorker: isLimited).reply())
@@ -113,6 +116,7 @@ extension NodeFrame.Answer {
         var result =
             end.error.map { NodeFrame.Result(error: $0, files: end.files) } ?? NodeFrame.Result(value, files: end.files)
         result.changes = end.changes?.value
+        result.exact = end.exact?.value
         self = .result(result)
     }
 

@@ -104,11 +104,12 @@ package final class WorkerExecution: Sendable {
         guard self.state.withLock({ $0.undo == nil }) else { throw CancellationError() }
         try await LentWorkspace(of: self.attempt)?.check(finish, ofWorkerWith: self.channel.features)
         try await SecretLosses(by: finish.files ?? [:], in: self.attempt).refuse()
-        if let next = finish.next { try self.attempt.continueAsNew(with: next.input ?? .null) }
+        if let next = finish.next { try self.attempt.continueAsNew(with: next.input ?? .null, note: next.exact) }
         let streamed = self.contract.streaming ? ChunkText.output(body?.text ?? "", values: self.streamsValues) : .null
         let output = finish.next == nil ? finish.output ?? streamed : .null
         let files = try await self.attempt.prepareFiles(self.attempt.interceptor == nil ? finish.files ?? [:] : [:])
         self.attempt.keep(files)
+        if finish.next == nil, let note = finish.exact { self.attempt.keep(note, of: output) }
         if finish.next == nil { self.run.remember(ChatMessage(.assistant, output.text)) }
         return output
     }

@@ -32,6 +32,7 @@ package enum Concealment: Sendable {
             end.network = nil
             if self == .values {
                 end.result = nil
+                end.exact = nil
                 end.text = nil
                 end.findings = nil
                 end.record = nil
@@ -46,6 +47,7 @@ package enum Concealment: Sendable {
             return .began(start)
         case .finished(var end) where self == .values:
             end.output = nil
+            end.exact = nil
             end.outputStep = nil
             end.error = end.error.map(Self.withoutText)
             return .finished(end)

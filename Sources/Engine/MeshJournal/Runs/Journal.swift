@@ -47,6 +47,8 @@ package struct AttemptStart: Codable, Sendable {
 package struct StepEnd: Codable, Sendable {
     package var key: String
     package var result: RawJSON?
+    /// Only of a child: its `RunEnd.exact`. It moves to `blob` with the result.
+    package var exact: RawJSON?
     @Boxed package var error: AgentError? = nil
     /// All chunks that were not withdrawn.
     package var text: String?
@@ -105,13 +107,15 @@ package struct StepEnd: Codable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case key, result, error, text, firstItem, progressEnd, usage, model, isTruncated, warnings, token, files, blob,
             findings, at
-        case undo, effects, record, changes, isUnpriced, account, network, hasEffect, outline
+        case undo, effects, record, changes, isUnpriced, account, network, hasEffect, outline, exact
     }
 }
 
 package struct RunEnd: Codable, Sendable {
     package var status: RunStatus
     package var output: RawJSON?
+    /// An SDK's note on what the JSON of the output lacks. It moves to `blob` with the output.
+    package var exact: RawJSON?
     /// The output is the text of this step, and is not stored twice.
     package var outputStep: String?
     @Boxed package var error: AgentError? = nil
@@ -167,7 +171,7 @@ package struct RunEnd: Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case status, output, outputStep, error, failedStep, blob, parentBlob, files, sessionBlob, findings, at
-        case isHandedOver, change, joined, sessionFiles, workspace, stopIndex
+        case isHandedOver, change, joined, sessionFiles, workspace, stopIndex, exact
     }
 }
 

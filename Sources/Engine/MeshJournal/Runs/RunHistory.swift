@@ -205,6 +205,8 @@ public struct RunHistory: Sendable {
         return ChunkText.output(step.end?.text ?? "", values: step.start.values == true)
     }
 
+    package var outputNote: JSONValue? { self.end?.exact?.value }
+
     public var view: RunView {
         let view = self.view(ofStepsIn: 0..<Int.max)
         return view.rows == nil ? view : view.abridged(to: BatchRows.shownStepsMax)

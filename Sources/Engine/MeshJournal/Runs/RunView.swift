@@ -95,12 +95,14 @@ public struct RunView: Boxable, Codable, Sendable {
     package var ticket: RunTicket?
     /// Only if the caller may read no more of the run than its questions.
     package var questionsOnly: Bool?
+    /// The note of the output. Only if the caller has asked for it.
+    package var exact: JSONValue?
 
     private enum CodingKeys: String, CodingKey {
         case id, agent, session, status, input, output, error, usage, attempts, parent, question, steps, created, ended
         case questions, owner, truncated, sources, files, version, labels, priority, user, stalled, undoing, rows
         case warnings, unpriced, discards, latest, progress, children, withheld, joined, page, deploy
-        case ticket, actor
+        case ticket, actor, exact
         case questionsOnly = "questions_only"
         case waitingBehind = "waiting_behind"
         case unreceivedSignals = "unreceived_signals"

@@ -159,6 +159,7 @@ extension RunMachine {
         switch end.status {
         case .completed:
             step.result = end.output
+            step.exact = end.exact
             step.blob = end.parentBlob
         case .canceled: step.error = ChildCounts.cancelError(of: self.record.agent)
         default: break

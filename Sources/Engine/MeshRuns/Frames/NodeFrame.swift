@@ -112,6 +112,8 @@ package enum NodeFrame: Sendable {
         package var error: FrameFailure?
         package var files: [String: FileWrite]?
         package var changes: JSONValue?
+        /// The note of a child's output.
+        package var exact: JSONValue?
         /// Other code may have recorded or accepted the value.
         package var replayed: Bool?
 

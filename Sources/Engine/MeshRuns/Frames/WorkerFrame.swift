@@ -71,6 +71,8 @@ package enum WorkerFrame: Sendable {
         package var changes: JSONValue?
         /// Only of a step: it has read its idempotency key.
         package var keyed: Bool?
+        /// Only of the function: its SDK's note on what the JSON of the output lacks.
+        package var exact: JSONValue?
         /// Only of the function: it continues as a new run.
         package var next: Continuation?
         /// Only of the function: the key of the step whose error it passes on.
@@ -90,7 +92,7 @@ package enum WorkerFrame: Sendable {
         }
 
         private enum CodingKeys: String, CodingKey {
-            case value, output, error, usage, files, changes, step, location, input, tries, clock, keyed
+            case value, output, error, usage, files, changes, step, location, input, tries, clock, keyed, exact
             case next = "continue"
         }
     }
@@ -119,6 +121,8 @@ package enum WorkerFrame: Sendable {
 
     package struct Continuation: Codable, Sendable {
         package var input: JSONValue?
+        /// The note of the input.
+        package var exact: JSONValue?
 
         package init(input: JSONValue) { self.input = input }
     }

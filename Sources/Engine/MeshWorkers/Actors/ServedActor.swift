@@ -51,7 +51,10 @@ final class ServedActor: Sendable {
         return JSON.encode(JSONValue.object(frame))
     }
 
-    func turnFrame(_ order: TurnOrder, in code: ActorCode?, state: ActorState?, isAhead: Bool) -> [UInt8] {
+    /// - Parameter takesNotes: the answer's starts may have `exact`.
+    func turnFrame(_ order: TurnOrder, in code: ActorCode?, state: ActorState?, isAhead: Bool, takesNotes: Bool)
+        -> [UInt8]
+    {
         var envelope = order.envelope
         envelope.message.id = self.visibleID(of: order, in: code)
         var turn = Array(#"{"type":"turn","message":"#.utf8)
@@ -61,6 +64,7 @@ final class ServedActor: Sendable {
             turn += #","run_seed":"\#(stored)""#.utf8
         }
         if isAhead { turn += #","ahead":true"#.utf8 }
+        if takesNotes { turn += #","exact":true"#.utf8 }
         if let state {
             turn += #","state":{"#.utf8
             let start = turn.count

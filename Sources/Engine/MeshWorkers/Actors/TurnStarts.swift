@@ -45,13 +45,15 @@ package struct TurnStart: Codable, Sendable {
     package var session: String?
     package var onReply: String?
     package var onError: String?
+    /// The note of the input, as JSON.
+    package var exact: String?
     /// How often the starter has put it off.
     package var tries = 0
     /// JSON, which follows the other fields on a line of its own.
     package var input: [UInt8] = []
 
     private enum CodingKeys: String, CodingKey {
-        case actor, message, index, key, agent, session, onReply, onError, tries
+        case actor, message, index, key, agent, session, onReply, onError, tries, exact
     }
 
     package init?(body: [UInt8]) {
@@ -77,6 +79,7 @@ package struct TurnStart: Codable, Sendable {
         self.agent = agent
         self.session = try fields.string("session", bytesMax: 1_024)
         self.input = fields.value("input") ?? Array("null".utf8)
+        self.exact = fields.value("exact").map { String(decoding: $0, as: UTF8.self) }
         let callbacks = try fields.callbacks(of: name)
         self.onReply = callbacks?.onReply.map { String(decoding: $0, as: UTF8.self) }
         self.onError = callbacks?.onError.map { String(decoding: $0, as: UTF8.self) }

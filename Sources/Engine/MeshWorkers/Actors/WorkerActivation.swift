@@ -146,7 +146,7 @@ struct WorkerActivation: Sendable {
     private mutating func sendNext() {
         let frame = self.actor.turnFrame(
             self.turns[self.sentCount], in: self.linker.link?.code, state: self.isStateKnown ? nil : self.state,
-            isAhead: self.sentCount > 0)
+            isAhead: self.sentCount > 0, takesNotes: self.hub.mesh.supports(.currentFormats))
         if self.sentCount == 0 { self.began = .now }
         self.isStateKnown = true
         self.sentCount += 1

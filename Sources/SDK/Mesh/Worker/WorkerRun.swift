@@ -59,7 +59,8 @@ final class WorkerRun: AgentHost, StepOutput, Work {
     var agent: String { self.start.agent }
     var session: String? { self.start.session }
     var input: ExactJSON { self.start.input }
-    var variables: [String: ExactJSON] { self.start.context }
+    /// Without the note that Python sends beside an input.
+    var variables: [String: ExactJSON] { self.start.context.filter { $0.key != "$exact" } }
     var worker: WorkerRun? { self }
     var isOver: Bool { self.state.withLock { $0.isStopped } }
 

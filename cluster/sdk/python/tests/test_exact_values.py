@@ -502,6 +502,51 @@ async def test_an_input_and_a_reply_are_exact_in_a_run_also_by_name() -> None:
         assert (getattr(seen[-1][0], "key", None), seen[-1][1]) == (None, {"at", "name"})
 
 
+async def test_an_output_is_exact_for_a_parent_and_a_client() -> None:
+    mesh, seen = Mesh(), []
+
+    @mesh.agent
+    async def book(room: str) -> Meeting:
+        return Meeting(at=datetime.now(PARIS), city=None)
+
+    @mesh.agent
+    async def parent(ctx: Context) -> None:
+        seen.append(await ctx.call(book, "a"))
+        await ctx.ask_human("Go?")
+
+    async with FakeNode(mesh) as node:
+        await (run := await mesh.start(parent)).wait()
+        node.crash()
+        await run.resume("yes")
+        await run.result()
+        assert len(seen) >= 2
+        seen += [await mesh.call(book, "a"), await (await mesh.start(book, "a")).result()]
+        assert (await mesh.call("book", "a")).keys() == Meeting.model_fields.keys()
+    assert all((each.at.tzinfo, each.model_fields_set) == (PARIS, {"at", "city"}) for each in seen)
+
+
+async def test_an_input_is_exact_from_an_actor_and_in_a_successor() -> None:
+    mesh, seen = Mesh(), {}
+    at = datetime(2027, 3, 24, 9, tzinfo=PARIS)
+
+    @mesh.actor("/rooms/{name}")
+    class Room(Actor):
+        @method
+        async def book(self) -> None:
+            self.ctx.start("meet", Meeting(at=at, city="first"))
+
+    @mesh.agent
+    async def meet(meeting: Meeting, ctx: Context) -> None:
+        seen[meeting.city] = (meeting.at.tzinfo, meeting.model_fields_set, ctx.context)
+        if meeting.city == "first":
+            await ctx.continue_as_new(Meeting(at=at, city="second", tags=[]))
+
+    async with FakeNode(mesh) as node:
+        await mesh.ask(Room.at("a").book())
+        await node.elapse(1)
+    assert seen == {"first": (PARIS, {"at", "city"}, {}), "second": (PARIS, {"at", "city", "tags"}, {})}
+
+
 async def test_a_model_inside_json_data_keeps_all_its_fields() -> None:
     mesh, seen = Mesh(), []
 

@@ -5,6 +5,8 @@ internal import MeshRuns
 /// What an attempt's function has produced for the run, and whether it has ended.
 struct AttemptResults {
     private(set) var outcome: Result<JSONValue, AgentError>?
+    /// The output as the worker has sent it, and its note.
+    private(set) var noted: (output: JSONValue, note: JSONValue)?
     /// The run that continues this one.
     private(set) var next: RunRequest?
     /// The worker has ended the function, so the steps in progress will never end.
@@ -20,6 +22,7 @@ struct AttemptResults {
     private(set) var warnings: [RunWarning]?
 
     mutating func finish(with outcome: Result<JSONValue, AgentError>) { self.outcome = outcome }
+    mutating func keep(_ note: JSONValue, of output: JSONValue) { self.noted = (output, note) }
     mutating func continueRun(as next: RunRequest) { self.next = next }
     mutating func noteReturn() { self.hasReturned = true }
     mutating func close() { self.isOver = true }

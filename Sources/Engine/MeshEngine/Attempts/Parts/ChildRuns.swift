@@ -1,3 +1,5 @@
+internal import MeshAPI
+
 /// The runs that an attempt starts as its steps.
 struct ChildRuns {
     /// The ids of those that it has started, by their steps' keys.
@@ -11,6 +13,8 @@ struct ChildRuns {
     /// Ends once the latest child's step was sent. Nil until a child has waited for a slot on another node.
     private var lastSent: AsyncStream<Void>?
     private var queued = 0
+    /// The notes of the outputs that are on their way to the worker, by their steps' keys.
+    private var notes: [String: JSONValue] = [:]
 
     /// Whether a child waits for its turn to start.
     var hasQueue: Bool { self.queued > 0 }
@@ -38,5 +42,7 @@ struct ChildRuns {
     }
     mutating func endWatch(of key: String) { self.completions[key] = nil }
     mutating func noteTruncation(at key: String) { self.truncated.insert(key) }
+    mutating func keep(_ note: JSONValue, at key: String) { self.notes[key] = note }
+    mutating func takeNote(at key: String) -> JSONValue? { self.notes.removeValue(forKey: key) }
     mutating func hide() { self.areHidden = true }
 }

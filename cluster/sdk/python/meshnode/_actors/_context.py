@@ -11,7 +11,7 @@ from .._derived_keys import digest
 from .._errors import MeshError, from_actor
 from .._values import _json
 from .._values._durations import Seconds, milliseconds
-from .._values._inputs import without_context
+from .._values._inputs import input_note, without_context
 from .._values._targets import Target, agent_name, input_type
 from ._calls import ActorCall, naming_actor, take_call, take_message
 from ._limits import check_callback, check_message, check_recipient, check_start, check_timer
@@ -46,6 +46,8 @@ class ActorContext:
         self._timers: list[dict[str, Any]] = []
         self._starts: list[dict[str, Any]] | None = None
         self._run_seed: str | None = None
+        self._takes_notes = False
+        """Whether the node accepts the note of an input in a start."""
         self._reader: str | None = None
         """The title of the turn's method, if that is read-only."""
         self.is_stopping = False
@@ -171,7 +173,8 @@ class ActorContext:
             raise RuntimeError("only a turn can start a run; on_started, on_restart and on_stopped cannot")
         name = agent_name(agent)
         data = without_context(input, input_type(agent), f"the input for '{name}'")
-        start = given(agent=name, input=data, session=session, **callbacks)
+        note = input_note(input, data) if self._takes_notes else None
+        start = given(agent=name, input=data, exact=note, session=session, **callbacks)
         check_start(start, len(self._starts) + 1)
         self._starts.append(start)
         return digest("actor-run", self.path, self._run_seed or self.message_id, str(len(self._starts) - 1))

@@ -29,7 +29,7 @@ from .._waiting import wait_for
 from ._documents import Documents
 from ._input_errors import with_input_errors
 from ._key_prefixes import KeyPrefixes
-from ._runs import Question, Run, chunks_of, outcome
+from ._runs import EXACT, Question, Run, chunks_of, outcome
 from ._schedules import Schedules
 from ._sessions import Sessions
 
@@ -98,7 +98,7 @@ class Client(Schedules, Sessions, Documents):
         with key_for(idempotency_key, path, plain, durable=delivery == "durable") as key:
             headers = self._run_headers(name, session, delivery, key)
             try:
-                options = {"headers": headers, "timeout": timeout, "repeatable": delivery == "durable"}
+                options = {"headers": headers | EXACT, "timeout": timeout, "repeatable": delivery == "durable"}
                 response = await self._post_either((path, body), (path, plain), **options)
             except MeshError as error:
                 _attribute(error, agent_name(name), headers)

@@ -17,12 +17,16 @@ from .._network._http import Deadline, ServerEvent, Transport, segment
 from .._threads import invoke
 from .._values import _json
 from .._values._chunks import ChunkFilter
+from .._values._notes import with_output_note
+from .._values._outline import is_plain
 from .._values._usage import Usage
 from ._input_errors import with_input_errors
 from ._retries import RetryPreview, settlements
 from ._workspaces import Workspace
 
 FINAL = ("completed", "failed", "canceled")
+EXACT = {"Meshnode-Exact": "true"}
+"""With this header, a run has the note of its output."""
 
 
 class Question(BaseModel):
@@ -172,7 +176,10 @@ class Run:
 
     async def result(self, timeout: float | None = None) -> Any:
         """Waits until the run has ended, also while it needs input. Returns its output, or raises its error."""
-        return outcome(await self._follow(timeout, stops_at_question=False), self._returns)
+        run = await self._follow(timeout, stops_at_question=False)
+        if run["status"] == "completed" and not is_plain(self._returns):
+            run = (await self._transport.request("GET", f"/v1/runs/{segment(run['id'])}", headers=EXACT)).json()
+        return outcome(run, self._returns)
 
     async def events(
         self, *, after: str | None = None, timeout: float | None = None, follow: bool = False
@@ -313,8 +320,8 @@ def outcome(run: Mapping[str, Any], returns: Any = None) -> Any:
     """The output of a run that has ended or needs input, or its error."""
     status, agent, id = run["status"], run["agent"], run["id"]
     if status == "completed":
-        adapter = None if returns is None else _json.adapter_for(returns)
-        return _json.convert(run.get("output"), adapter, f"the output of '{agent}'", InvalidOutput)
+        adapter, what = None if returns is None else _json.adapter_for(returns), f"the output of '{agent}'"
+        return with_output_note(_json.convert(run.get("output"), adapter, what, InvalidOutput), run.get("exact"), what)
     if status == "input_required":
         questions = run.get("questions") or [run["question"]]
         raise InputRequired(

@@ -12,6 +12,7 @@ from .._errors import InvalidInput, InvalidOutput, from_actor, from_wire
 from .._values import _json
 from .._values._durations import Seconds, milliseconds
 from .._values._inputs import NOTE
+from .._values._notes import with_output_note
 from ._awaits import Call, watched
 from ._cleanups import Cleanups
 from ._execution import Execution
@@ -155,7 +156,8 @@ class CurrentRun:
             failure = from_actor(error) if kind == "actor" else from_wire(error, fields.get("agent", ""))
             raise self._execution.failed(key, failure)
         try:
-            return convert(answer.get("value"))
+            value: T = with_output_note(convert(answer.get("value")), answer.get("exact"), f"the output of '{key}'")
+            return value
         except (InvalidInput, InvalidOutput) as mismatch:
             # The code that wrote the journal may have met this error too, and handled it.
             if not (answer.get("replayed") and self._execution.has_changed):

@@ -277,7 +277,7 @@ class Execution(abc.ABC):
             self._thread_timer = self.loop.call_later(_THREAD_SECONDS, self._thread_has_acted)
         if key.startswith(self.repeatable) and frame["type"] in ("result", "recorded") and kind != "peek":
             outcome = fields if frame["type"] == "recorded" else frame
-            kept: Frame = {name: outcome[name] for name in ("value", "error", "changes") if name in outcome}
+            kept: Frame = {name: outcome[name] for name in ("value", "exact", "error", "changes") if name in outcome}
             self._results[key] = {"type": "result", **copy.deepcopy(kept)}
             self._open_keys.release(key)
         return frame

@@ -18,7 +18,7 @@ from .._errors import ContinueAsNew, InvalidInput
 from .._values import _arguments, _json, _shown
 from .._values._coercions import answer_schema
 from .._values._durations import SLEEP_MS_MAX, Seconds, milliseconds
-from .._values._inputs import without_context
+from .._values._inputs import input_note, without_context
 from ._actor_methods import ActorMethods
 from ._child_methods import ChildMethods
 from ._current_run import timeout_field
@@ -194,9 +194,10 @@ class Methods(ChildMethods, ActorMethods, Steps):
             raise RuntimeError("a step cannot continue its run; call ctx.continue_as_new in the handler")
         data = without_context(input, self._execution.handler.input_type, "the input of the new run")
         self._execution.handler.parse_input(data)
+        note = input_note(input, data)
 
         async def unwind() -> NoReturn:
-            self._execution.continuation = {"input": data}
+            self._execution.continuation = {"input": data, "exact": note} if note else {"input": data}
             raise ContinueAsNew
 
         return self._watch("continue_as_new", unwind())

@@ -18,9 +18,12 @@ NOTE = "$exact"
 
 def noted_context(value: Any, data: Any, context: Mapping[str, Any] | None) -> dict[str, Any]:
     """The request's field `context`, if the input, whose JSON is `data`, has a note."""
-    if not (note := note_of(value)):
-        return {}
-    return {"context": {**(context or {}), NOTE: f"{_json.digest((data,), {})} {_json.encode(note).decode()}"}}
+    return {"context": {**(context or {}), NOTE: note}} if (note := input_note(value, data)) else {}
+
+
+def input_note(value: Any, data: Any) -> str | None:
+    """The member of the run's context for an input whose JSON is `data`."""
+    return f"{_json.digest((data,), {})} {_json.encode(note).decode()}" if (note := note_of(value)) else None
 
 
 def with_input_note(value: Any, data: Any, context: Mapping[str, Any] | None) -> Any:

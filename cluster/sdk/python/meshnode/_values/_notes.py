@@ -17,6 +17,7 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 from pydantic import BaseModel
 from pydantic.fields import FieldInfo
 
+from .._errors import InvalidOutput
 from . import _json
 from ._losses import fields_by_key
 from ._parts import SCALARS, SETS, field_names, fingerprint, is_record, parts_of, plain_form, with_json
@@ -80,6 +81,17 @@ def with_sent_note(value: Any, note: Any, what: str, failure: _json.Failure) -> 
         raise failure(f"{what} has an invalid note: {error}") from None
 
 
+def with_output_note(value: Any, text: str | None, what: str) -> Any:
+    """A run's output with its note. That travels as text, since it is nested more deeply than the output."""
+    if not text:
+        return value
+    try:
+        note = _json.decode(text)
+    except (TypeError, ValueError) as error:
+        raise InvalidOutput(f"{what} has an invalid note: {error}") from None
+    return with_sent_note(value, note, what, InvalidOutput)
+
+
 def zone_name(moment: datetime | time) -> str | None:
     """That of a zone of `zoneinfo`, pytz or dateutil."""
     zone = moment.tzinfo
@@ -89,7 +101,7 @@ def zone_name(moment: datetime | time) -> str | None:
 
 
 def without_unset(value: Any, data: Any) -> Any:
-    """The value's JSON without the unset fields that have their defaults, for a request that has no place for notes."""
+    """The value's JSON without the unset fields that have their defaults, for a receiver that reads no notes."""
     if fingerprint(value) is not None:
         return data
     pruned = copy.copy(data)

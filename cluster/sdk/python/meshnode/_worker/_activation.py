@@ -168,6 +168,7 @@ class Activation:
         context._state.settle(self._staged.state, is_committed=False)
         context._outbox, context._timers = list(self._staged.outbox), list(self._staged.timers)
         context._starts, context._run_seed = [], frame.get("run_seed")
+        context._takes_notes = frame.get("exact", False)
         call = typed.call_in(envelope, envelope.get("body")) if typed else None
         context._reader = typed.reader(call) if typed and call else None
         try:

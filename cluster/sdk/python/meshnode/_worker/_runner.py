@@ -55,6 +55,8 @@ class Runner(Execution):
         super().__init__(connection, frame, handler, files)
         self._notes: list[list[Frame]] = []
         self._has_notes: asyncio.Event | None = None
+        self._exact: Frame = {}
+        """The member of `finish` with the note of the output."""
         self._watchdog: Watchdog | None = None
         self.undo = None if frame.get("undo") is None else Undo(self, frame["undo"])
         self._has_finished = False
@@ -145,7 +147,8 @@ class Runner(Execution):
         elif failure is not None:
             self._fail(failure, place)
         else:
-            self._finish(self.files.finish_fields() | place, None if output is None else "output", output or b"")
+            fields = self.files.finish_fields() | place | self._exact
+            self._finish(fields, None if output is None else "output", output or b"")
 
     def _guard_parking(self) -> None:
         self.on_wait = None
@@ -174,7 +177,8 @@ class Runner(Execution):
             adapter, what = handler.output_adapter, f"the output of '{handler.name}'"
             data = _json.encode_valid(output := _json.validate(output, adapter, what), adapter, what)
             if adapter is not None and handler.keep_types:  # Otherwise its callers get JSON data.
-                check_result(output, data, adapter, what, is_public=True)
+                note = check_result(output, data, adapter, what, is_public=True)
+                self._exact = {"exact": _json.encode(note).decode()} if note else {}
             return data
         async with contextlib.aclosing(handler.iterate(value, context, self._ending)) as chunks:
             async for chunk in chunks:

@@ -14,7 +14,7 @@ from ._keys import MessageKeys
 from ._mailboxes import Mailbox
 from ._messages import DeadLetter, Message, Rules, callback, exceeded_limit, handler_failed
 from ._peer import Peer
-from ._runs import FakeRun, RunHost, failure
+from ._runs import FakeRun, RunHost, context_with, failure
 
 
 class ActorHost(RunHost, Protocol):
@@ -141,7 +141,7 @@ class FakeActor:
         envelope |= {"body": message.body, **message.fields}
         clock = {"clock_offset": self.node.now() - time.time()}
         tried = {} if message.is_ephemeral else {"try": str(message.errors)}
-        self.peer.send({"type": "turn", "id": self._id, "message": envelope, **tried, **state, **clock})
+        self.peer.send({"type": "turn", "id": self._id, "message": envelope, "exact": True, **tried, **state, **clock})
 
     def _fault(self, message: Message, error: Frame) -> None:
         message.faults += 1
@@ -208,6 +208,7 @@ class FakeActor:
     def _start(self, start: Frame, id: str) -> None:
         if start["agent"] in self.node.contracts:
             request = {"input": start.get("input"), "session": start.get("session"), "actor": self.path}
+            request["context"] = context_with(None, start)
             self._started.append((FakeRun(self.node, start["agent"], request, id=id), start))
             return
         refusal = failure("not_found", f"there is no agent '{start['agent']}'")

@@ -77,6 +77,10 @@ def _identity(request: Frame) -> list[object]:
     return [request.get("input"), request.get("session"), request.get("context") or {}]
 
 
+def _view(run: FakeRun, request: web.Request) -> Frame:
+    return run.view() | (run.exact if request.headers.get("Meshnode-Exact") == "true" else {})
+
+
 def _preview(value: object) -> object:
     text = value if isinstance(value, str) else json.dumps(value, ensure_ascii=False, separators=(",", ":"))
     return value if len(text) <= 200 else text[:199] + "…"
@@ -122,7 +126,7 @@ class _API:
             return web.json_response(run.view(), status=202)
         while (run := run.latest()).outcome is None and not run.questions():
             await run.changed.wait()
-        return web.json_response(run.view())
+        return web.json_response(_view(run, request))
 
     async def files(self, request: web.Request) -> web.Response:
         if "shared" in request.query:
@@ -147,7 +151,7 @@ class _API:
 
     async def run(self, request: web.Request) -> web.Response:
         run = self._run(request)
-        return web.json_response((run.latest() if request.query.get("follow") == "true" else run).view())
+        return web.json_response(_view(run.latest() if request.query.get("follow") == "true" else run, request))
 
     async def events(self, request: web.Request) -> web.StreamResponse:
         return await self._stream(request, self._run(request))

@@ -14,7 +14,7 @@ from .._run._positions import outer_keys
 from ._model import as_step, is_tool_use
 from ._peer import Peer
 from ._replay import differs, first_unasked, version_of
-from ._runs import FakeRun, Step, failure
+from ._runs import FakeRun, Step, context_with, failure
 
 _ANSWERED = ("step", "call", "chat", "mcp", "search", "sleep", "ask", "receive", "actor")
 _CATCH_UP_SECONDS = 2
@@ -277,13 +277,14 @@ class FakeAttempt:
             self._diverge(f"the handler ended without the recorded step '{key}'{place}")
         elif "continue" in frame and run.outcome is None:
             request = {**run.request, "input": frame["continue"].get("input"), "continued_from": run.id}
-            request["files"] = None
+            request["files"], request["context"] = None, context_with(request.get("context"), frame["continue"])
             run.successor = FakeRun(run.node, run.agent, request, run.parent, run.key)
             run.successor.signals, run.successor.signal_keys = run.signals, run.signal_keys
             run.end({"output": None})
         elif error := frame.get("error"):
             run.end({"error": {**error, "details": {**error.get("details", {}), "node": "fake"}}})
         elif "output" in frame or not contract.get("streaming"):
+            run.exact = {"exact": frame["exact"]} if "exact" in frame else {}
             run.end({"output": frame.get("output")})
         else:
             is_text = contract.get("chunk_schema", {"type": "string"}).get("type") == "string"

@@ -12,6 +12,7 @@ from datetime import datetime, timezone
 from typing import Any, Literal, Protocol
 
 from .._network._connection import Frame
+from .._values._inputs import NOTE
 from ._model import FakeModel, as_text, is_tool_use
 from ._pacing import Pacing
 from ._peer import Peer
@@ -96,6 +97,12 @@ def failure(code: str, message: str) -> Frame:
     return {"error": {"code": code, "message": message}}
 
 
+def context_with(context: Frame | None, start: Frame) -> Frame:
+    """The context with the note of this start or continuation, in place of any other."""
+    plain = {key: each for key, each in (context or {}).items() if key != NOTE}
+    return plain | {NOTE: start["exact"]} if "exact" in start else plain
+
+
 class FakeRun:
     def __init__(
         self, node: RunHost, agent: str, request: Frame, parent: FakeRun | None = None, key: str = "", id: str = ""
@@ -108,6 +115,8 @@ class FakeRun:
         self.earlier: FakeRun | None = previous if previous is None or previous.effects else previous.earlier
         """The latest of the runs that it continues which has something to undo."""
         self.undone_by: FakeRun | None = None
+        self.exact: Frame = {}
+        """The member of `finish` with the note of the output."""
         """The later run that waits for its undo."""
         self.steps: dict[str, Step] = {}
         self.events: list[tuple[str, Frame]] = []
@@ -311,7 +320,7 @@ class FakeRun:
             if (self.effects or self.earlier) and self.parent.undoes_on_failure and not self.undoing:
                 self.parent.effects.append(self.key)
             canceled = failure("child_canceled", f"the run of {self.agent} was canceled")
-            result = canceled if status else {"value": outcome.get("output")}
+            result = canceled if status else {"value": outcome.get("output"), **self.exact}
             self.parent.resolve(
                 self.key, {"error": outcome["error"]} if outcome.get("error") and not status else result
             )

@@ -68,7 +68,9 @@ export class Context {
     this.owner = frame.actor ? `actor:${frame.actor}` : (frame.owner ?? undefined);
     this.user = frame.user;
     this.labels = frame.labels ?? {};
-    this.context = exact(frame.context ?? {}, "the run's context", "invalid_input");
+    // Python sends a note beside an input.
+    const variables = Object.entries(frame.context ?? {}).filter(([key]) => key !== "$exact");
+    this.context = exact(Object.fromEntries(variables), "the run's context", "invalid_input");
     this.ephemeral = frame.ephemeral ?? false;
     this.files = (frame.files ?? []).map(({ name, media_type: mediaType, size }, index) => {
       const bytes = async () => new Uint8Array(Buffer.from(await this.#lookUp<string>("file", { index }), "base64"));
