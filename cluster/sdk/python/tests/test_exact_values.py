@@ -5,12 +5,14 @@ import contextlib
 import enum
 import functools
 import gc
+import json
 import threading
 import uuid
-from collections import defaultdict, deque
+from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import date, datetime, time, timedelta, timezone, tzinfo
+from time import monotonic
 from typing import Annotated, Any, Literal
 from zoneinfo import ZoneInfo
 
@@ -22,16 +24,20 @@ from pydantic import (
     ConfigDict,
     Field,
     FutureDatetime,
+    PrivateAttr,
     TypeAdapter,
+    ValidationError,
+    computed_field,
     create_model,
     model_validator,
 )
 from typing_extensions import TypedDict
 
 from meshnode import Actor, ActorContext, AgentMesh, Context, InvalidInput, InvalidOutput, Mesh, MeshError, method
+from meshnode._actors._calls import read_reply
 from meshnode._mesh._local import serving_through
 from meshnode._run._jobs import follow_jobs
-from meshnode._values import _exact, _results
+from meshnode._values import _exact, _notes, _results
 from meshnode.testing import FakeNode
 from turn_support import Frame, Turns
 
@@ -163,7 +169,11 @@ class Traps(BaseModel):
         (assign(entries=[Withdrawal(amount=1)]), "/entries/0: a Withdrawal would come back as a Deposit; annotate it"),
         (assign(cents=5), "/cents: a validator would change it again"),
         (assign(address={"city": "Ulm", "street": "A"}), "/address/street: this key would be lost"),
-        (assign(counts=defaultdict(int)), "/counts: a defaultdict would come back as a dict"),
+        (
+            assign(counts=defaultdict(int)),
+            "/counts: a defaultdict would come back as a dict; annotate it as defaultdict[",
+        ),
+        (assign(counts=Counter("a")), "annotate it as Counter[KEY], or convert it with dict()"),
         (assign(anything=[date(2027, 1, 5)]), "/anything/0: a date would come back as a str"),
         (assign(times={datetime(2027, 1, 5, tzinfo=PARIS): 1}), "/times: as a key, this time would lose its zone"),
         (lambda state: setattr(state, "_seen", 1), "/_seen: a private attribute is not stored"),
@@ -173,6 +183,99 @@ async def test_a_write_that_would_not_read_back_is_refused(change: Any, problem:
     traps = Subject(Traps)
     assert problem in await traps.do(change)
     assert traps.turns.state == {}
+
+
+async def test_the_subclasses_of_dict_come_back_under_their_own_annotations() -> None:
+    class Tally(BaseModel):
+        words: Counter[str] = Counter()
+        groups: defaultdict[str, list[str]] = Field(default_factory=lambda: defaultdict[str, list[str]](list))
+        sums: defaultdict[str, float] = Field(default_factory=lambda: defaultdict(float))
+        days: defaultdict[str, Counter[str]] = Field(default_factory=lambda: defaultdict[str, Counter[str]](Counter))
+        lines: defaultdict[str, Annotated[Patch, Field(default_factory=Patch)]] = Field(
+            default_factory=lambda: defaultdict(Patch)
+        )
+        recent: OrderedDict[str, int] = OrderedDict()
+
+    def count(key: str, state: Tally) -> None:
+        state.words[key] += 1
+        state.groups[key].append(key)
+        state.sums[key] += 1
+        state.days[key][key] += 1
+        state.lines[key].tags.append(key)
+        state.recent[key] = 1
+        state.recent.move_to_end(key)
+
+    tally, expected = Subject(Tally), Tally()
+    for key in "aba":
+        assert await tally.do(functools.partial(count, key)) is None
+        count(key, expected)
+    assert await tally.do(lambda state: state) == expected
+
+
+class Shelf(BaseModel):
+    lines: list[Line] = []
+    _made: float = PrivateAttr(default_factory=monotonic)
+    _booked: set[str] = set()
+
+    def model_post_init(self, _: Any) -> None:
+        self._lock = threading.Lock()
+        self._by_item = {line.item: line for line in self.lines}
+
+
+@dataclass
+class Scale:
+    weights: list[int] = field(default_factory=list)
+
+    def __post_init__(self) -> None:
+        self.lock, self.total = threading.Lock(), sum(self.weights)
+
+
+class Shop(Shelf):
+    shelves: list[Shelf] = []
+    scale: Scale = Field(default_factory=Scale)
+
+
+@pytest.mark.parametrize(
+    ("change", "lost"),
+    [
+        (lambda shop: None, None),
+        (lambda shop: shop.lines.append(Line(**RICE)), None),
+        (
+            lambda shop: (assign(count=2)(shop.shelves[0].lines[0]), shop.shelves[0].lines.append(Line(**RICE))),
+            None,
+        ),
+        (lambda shop: shop.shelves.append(shop.shelves[0].model_copy(update={"lines": []})), None),
+        (lambda shop: (shop.shelves.append(Shelf()), shop.shelves[1].lines.append(Line(**RICE))), None),
+        (lambda shop: shop.scale.weights.append(2), None),
+        (assign(scale=Scale([3])), None),
+        (lambda shop: shop.shelves[0]._booked.add("a"), "/shelves/0/_booked"),
+        (lambda shop: shop.shelves[0]._by_item.clear(), "/shelves/0/_by_item"),
+        (lambda shop: setattr(shop, "_made", 1.0), "/_made"),
+        (lambda shop: (shop.shelves.append(Shelf()), shop.shelves[1]._booked.add("a")), "/shelves/1/_booked"),
+        (lambda shop: setattr(shop.scale, "total", 0), "/scale/total"),
+    ],
+)
+async def test_a_private_attribute_is_a_loss_only_if_the_turn_has_written_it(change: Any, lost: str | None) -> None:
+    shop = Subject(Shop, {"shelves": [{"lines": [TEA]}], "scale": {"weights": [1]}, "coupon": "x"})
+    problem = await shop.do(lambda state: change(state) and None)
+    assert f"{lost}: " in problem if lost else problem is None
+    assert (shop.turns.state["coupon"], shop.turns.state["shelves"][0]["lines"][0]["paid"]) == ("x", True)
+
+
+async def test_a_call_carries_a_model_whose_class_sets_private_attributes() -> None:
+    mesh = Mesh()
+
+    @mesh.actor("/shops/{name}", retry=1)
+    class Shops(Actor[Shop]):
+        @method
+        async def add(self, shelf: Shelf) -> Shelf:
+            self.state.shelves = self.state.shelves or [shelf]
+            self.state.shelves[0].lines.append(Line(item=f"{len(self.state.shelves[0].lines)}"))
+            return self.state.shelves[0]
+
+    async with FakeNode(mesh):
+        replies = [await mesh.ask(Shops.at("a").add(Shelf())) for _ in range(2)]
+    assert [list(each._by_item) for each in replies] == [["0"], ["0", "1"]]
 
 
 async def test_a_stored_value_that_each_load_changes_stays_as_it_is_beside_other_writes() -> None:
@@ -249,12 +352,15 @@ RICE: Frame = {"item": "rice", "count": 1}
         (lambda cart: setattr(cart.lines[1], "count", 2), {"lines": [TEA, JAM | {"count": 2}]}),
         (lambda cart: setattr(cart, "lines", [cart.lines[1], Line(**RICE)]), {"lines": [JAM, RICE]}),
         (lambda cart: cart.saved.update(a=cart.lines.pop(0)), {"lines": [JAM], "saved": {"a": TEA}}),
-        (lambda cart: setattr(cart, "lines", [Line(**dict(each)) for each in cart.lines[::-1]]), {"lines": [JAM, TEA]}),
         (
             lambda cart: setattr(cart, "lines", [cart.lines[1].model_copy(update={"count": 3}, deep=True)]),
             {"lines": [JAM | {"count": 3}]},
         ),
-        (lambda cart: setattr(cart, "first", Line(item="tea", count=4)), {"first": TEA | {"count": 4}}),
+        (
+            lambda cart: setattr(cart, "first", cart.first.model_copy(update={"count": 4})),
+            {"first": TEA | {"count": 4}},
+        ),
+        (lambda cart: setattr(cart, "first", None), {"first": None}),
         (
             lambda cart: vars(cart).update(saved={"a": cart.first}, first=Line(**RICE)),
             {"saved": {"a": TEA}, "first": RICE},
@@ -268,12 +374,43 @@ async def test_unknown_keys_stay_with_their_objects(change: Any, expected: Frame
     assert cart.turns.state == stored | expected
 
 
-async def test_unknown_keys_are_neither_guessed_nor_forbidden() -> None:
-    cart = Subject(Cart, stored := {"lines": [TEA, JAM]})
-    problem = await cart.do(lambda state: state.lines.__setitem__(0, Line(item="tea", count=2)))
-    assert "replaces an item of /lines that has keys which this code does not know: paid" in problem
+@pytest.mark.parametrize(
+    ("change", "place"),
+    [
+        (assign(first=Line(item="tea", count=9)), "/first"),
+        (assign(first=Line(item="tea", count=1)), "/first"),
+        (assign(saved={"a": Line(**RICE)}), "/saved/a"),
+        (lambda cart: cart.lines.__setitem__(0, Line(item="tea", count=2)), "/lines/0"),
+        (lambda cart: cart.lines.append(Line(**dict(cart.lines.pop()))), "/lines/1"),
+    ],
+)
+async def test_a_new_object_neither_gets_nor_drops_unknown_keys(change: Any, place: str) -> None:
+    cart = Subject(Cart, stored := {"lines": [TEA, JAM], "saved": {"a": TEA}, "first": TEA})
+    assert f"replaces the object at {place}, which has keys that this code does not know: paid" in await cart.do(change)
     assert cart.turns.state == stored
 
+
+@pytest.mark.parametrize(
+    ("convert", "expected"),
+    [(lambda lines: sorted(lines, key=lambda line: line.item), [JAM, RICE, TEA]), (lambda all: all[-2:], [TEA, RICE])],
+)
+async def test_unknown_keys_follow_the_items_that_a_validator_moves(convert: Any, expected: list[Frame]) -> None:
+    kind = create_model("Kept", lines=(Annotated[list[Line], AfterValidator(convert)], []))
+    cart = Subject(kind, {"lines": [JAM, TEA]})
+    assert await cart.do(lambda state: state.lines.append(Line(**RICE))) is None
+    assert cart.turns.state["lines"] == expected
+
+
+async def test_a_new_object_drops_the_former_name_of_a_field() -> None:
+    class Wallet(BaseModel):
+        balance: int = Field(default=0, validation_alias=AliasChoices("balance", "credit"))
+
+    user = Subject(create_model("User", wallet=(Wallet | None, None)), {"wallet": {"credit": 70}})
+    assert await user.do(assign(wallet=Wallet(balance=1))) is None
+    assert user.turns.state == {"wallet": {"balance": 1}}
+
+
+async def test_unknown_keys_are_not_forbidden() -> None:
     class Closed(Line):
         model_config = ConfigDict(extra="forbid")
 
@@ -525,6 +662,38 @@ async def test_an_output_is_exact_for_a_parent_and_a_client() -> None:
     assert all((each.at.tzinfo, each.model_fields_set) == (PARIS, {"at", "city"}) for each in seen)
 
 
+@pytest.mark.parametrize("extra", ["forbid", "allow", "ignore"])
+async def test_an_output_may_have_computed_fields(extra: Any) -> None:
+    mesh = Mesh()
+
+    class Bill(BaseModel, extra=extra):
+        net: int
+
+        @computed_field(alias="Gross")
+        def gross(self) -> int:
+            return self.net * 2
+
+    @mesh.agent
+    async def bill() -> list[Bill | Line]:
+        return [Bill(net=1)]
+
+    async with FakeNode(mesh):
+        assert await mesh.call(bill) == [Bill(net=1)]
+        assert await mesh.call("bill") == [{"net": 1, "Gross": 2}]
+
+
+def test_an_output_with_an_excluded_field_is_refused_at_the_start() -> None:
+    class User(BaseModel):
+        password: str = Field(default="", exclude=True)
+
+    async def users() -> list[User]:
+        return []
+
+    with pytest.raises(TypeError, match="output of 'users' would lose its excluded field 'password'; remove exclude"):
+        Mesh().agent(users)
+    AgentMesh().agent(users)
+
+
 async def test_an_input_is_exact_from_an_actor_and_in_a_successor() -> None:
     mesh, seen = Mesh(), {}
     at = datetime(2027, 3, 24, 9, tzinfo=PARIS)
@@ -637,6 +806,31 @@ def test_an_annotated_step_does_not_depend_on_the_name_of_its_class() -> None:
     recorded, _ = _results.record(Line(item="tea"), TypeAdapter(Line), "it", False)
     restored = _results.restore(recorded, TypeAdapter(Renamed), "it")
     assert (type(restored), restored.model_fields_set) == (Renamed, {"item"})
+
+
+@pytest.mark.parametrize(
+    ("kind", "value"),
+    [(Patch, Patch(name="Ann")), (list[Patch], [Patch(name="Ann")]), (dict[str, Patch], {"a": Patch(name="Ann")})],
+)
+def test_a_worker_that_knows_no_notes_reads_the_record_of_a_step_and_of_a_reply(kind: Any, value: Any) -> None:
+    adapter = TypeAdapter(kind)
+    plain = adapter.dump_json(value).decode()
+    recorded, _ = _results.record(value, adapter, "it", False)
+    assert isinstance(recorded, str) and recorded.rstrip() == plain
+    reply = _notes.join_reply(value, json.loads(plain), _notes.note_of(value))
+    assert adapter.validate_json(recorded) == adapter.validate_python(reply) == value
+    assert _results.restore(plain, adapter, "it") == value
+    for read in _results.restore(recorded, adapter, "it"), read_reply(reply, adapter, "it"):
+        assert (read, _notes.note_of(read)) == (value, _notes.note_of(value))
+
+
+def test_a_worker_that_knows_no_notes_does_not_take_one_for_a_field() -> None:
+    class Open(Patch, extra="allow"): ...
+
+    reply = _notes.join_reply(value := Open(name="Ann"), value.model_dump(), _notes.note_of(value))
+    with pytest.raises(ValidationError):
+        Open.model_validate(reply)
+    assert read_reply(reply, TypeAdapter(Open), "it").model_dump(exclude_unset=True) == {"name": "Ann"}
 
 
 @pytest.mark.parametrize("note", [5, {"in": 5}, {"in": [[{"zone": "No/Where"}, ["at"]]]}])

@@ -17,14 +17,13 @@ from pydantic import TypeAdapter
 from .._errors import InvalidInput, InvalidOutput
 from .._values import _json
 from .._values._losses import Loss
-from .._values._notes import Note, note_of, with_sent_note
+from .._values._notes import Note, note_of, split_reply, with_sent_note
 from .._values._outline import is_plain
 from ._limits import check_path
 
 R = TypeVar("R")
 Reply = TypeVar("Reply", covariant=True)
 FEATURE = "actor_methods"
-REPLY_NOTE = "$exact"
 METHOD_NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]{0,63}")
 _USES = "give it to mesh.ask or mesh.tell, in a run to ctx.call or ctx.tell, or in an actor to self.ctx.send"
 
@@ -115,9 +114,7 @@ class ActorCall(Generic[Reply]):
 
 def read_reply(value: Any, adapter: TypeAdapter[Any] | None, what: str) -> Any:
     """The reply of a method, which may have come with its note."""
-    note = None
-    if isinstance(value, dict) and value.keys() == {REPLY_NOTE, "value"}:
-        note, value = value[REPLY_NOTE], value["value"]
+    value, note = split_reply(value)
     return with_sent_note(_json.convert(value, adapter, what, InvalidOutput), note, what, InvalidOutput)
 
 

@@ -3,32 +3,31 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Iterator
 from typing import Any
 
 from pydantic import BaseModel
 from pydantic.json_schema import GenerateJsonSchema
 
 from .._values._coercions import Schema, is_users, without_pattern
+from .._values._core_schema import RECORDS, fields_in, nodes_in
 
-_RECORDS = ("model-fields", "dataclass-args", "typed-dict")
 _READS = "x-reads"
 
 
 class Declared:
     def __init__(self, schema: Any, kind: type) -> None:
-        self._nodes = list(_nodes(schema, {}, ""))
+        self._nodes = list(nodes_in(schema, {}, ""))
         own = next(node for node, _, _ in self._nodes if node.get("cls") is kind)
-        record: Any = next((node for node, _, _ in _nodes(own, {}, "") if node["type"] in _RECORDS), {"fields": {}})
-        self.names = {_key(name, field): name for name, field in _fields(record)}
+        record: Any = next((node for node, _, _ in nodes_in(own, {}, "") if node["type"] in RECORDS), {"fields": {}})
+        self.names = {_key(name, field): name for name, field in fields_in(record)}
         """The names of the type's own fields, by their stored keys."""
         self.has_code = any(node.get("post_init") or _has_function(node) for node, _, _ in self._nodes)
         """The user's code takes part in reading or writing a state."""
         self.generated = {
             _key(name, field)
             for node, _, _ in self._nodes
-            if node["type"] in _RECORDS
-            for name, field in _fields(node)
+            if node["type"] in RECORDS
+            for name, field in fields_in(node)
             if _may_vary(field["schema"].get("default_factory"))
         }
         """The keys, at any depth, whose defaults may differ each time."""
@@ -38,7 +37,7 @@ class Declared:
         for node, config, place in self._nodes:
             if node.get("now_op") == "future":
                 return f"the field '{place}' would become invalid once its time has passed; check that in the method"
-            for name, field in _fields(node) if node["type"] in _RECORDS and not self.has_code else ():
+            for name, field in fields_in(node) if node["type"] in RECORDS and not self.has_code else ():
                 if _key(name, field) not in _read_keys(name, field, config) and not field.get("serialization_exclude"):
                     fix = "give it the same alias for validation and serialization"
                     return f"the field '{name}' is written as '{_key(name, field)}', and not read from there; {fix}"
@@ -68,29 +67,9 @@ class StateSchema(GenerateJsonSchema):
 
     def _with_reads(self, described: Schema, schema: Any) -> Schema:
         config = self._config.config_dict
-        keys = {key for name, field in _fields(schema) for key in _read_keys(name, field, config)}
+        keys = {key for name, field in fields_in(schema) for key in _read_keys(name, field, config)}
         further = sorted(keys - described.get("properties", {}).keys())
         return {**described, _READS: further} if further else described
-
-
-def _nodes(schema: Any, config: Any, place: str) -> Iterator[tuple[Any, Any, str]]:
-    """Each schema with its configuration, and the name of the field that it is in."""
-    if isinstance(schema, list | tuple):
-        for each in schema:
-            yield from _nodes(each, config, place)
-    elif isinstance(schema, dict) and not isinstance(schema.get("type"), str):
-        yield from _nodes(list(schema.values()), config, place)
-    elif isinstance(schema, dict):
-        yield schema, (config := schema.get("config", config)), place
-        for name, field in _fields(schema) if schema["type"] in _RECORDS else ():
-            yield from _nodes(field, config, name)
-        for keyword in schema.keys() - {"fields", "metadata", "default", "expected", "config", "computed_fields"}:
-            yield from _nodes(schema[keyword], config, place)
-
-
-def _fields(record: Any) -> list[tuple[str, Any]]:
-    fields = record["fields"]
-    return list(fields.items()) if isinstance(fields, dict) else [(each["name"], each) for each in fields]
 
 
 def _key(name: str, field: Any) -> str:

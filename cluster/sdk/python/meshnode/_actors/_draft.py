@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 from .._errors import InvalidOutput, MeshError
 from .._values import _json
-from .._values._exact import difference
+from .._values._exact import difference, is_same
 from .._values._parts import plain_form
 from .._values._typed import vars_of
 from ._model import NOTES, RESERVED, StateModel, encode_fields
@@ -82,7 +82,7 @@ class Draft:
         except ValueError:
             _json.refuse(self._model.loss_in_json(state), self._model.what, InvalidOutput)
             raise
-        if (plain is None or plain != plain_form(read)) and difference(state, read):
+        if (plain is None or plain != plain_form(read)) and not is_same(state, read, self._model.carry):
             plan = self._reconciled(state, plan, read)
         if not (plan.changed or self._exists or self._keys or plan.notes != self._notes or self.has_drawn_defaults):
             return False
@@ -107,7 +107,7 @@ class Draft:
             _json.encode_result(data, None, model.what)
         changed = {key for key, _ in fields.items() ^ before.items()}
         if before is not raw:
-            if (unknown := self._unknown) is not None and unknown.names and changed:
+            if (unknown := self._unknown) is not None and unknown.names:
                 unknown.restore(state, data, unknown.names if kept is None else kept)
                 fields |= {key: _json.encode(data[key]) for key in changed & data.keys()}
             # An unchanged field only gains its defaults, so that no validator is applied to it again.

@@ -22,7 +22,6 @@ NOTES = "$exact"
 """It has `[CHECKSUM, NOTE]` by key. The checksum of the key's JSON voids the note once other code has changed that."""
 RESERVED = (VERSION, NOTES)
 _AS_STORED: dict[str, Any] = {"by_alias": True, "round_trip": True, "warnings": False}
-_FORBIDDEN = ("extra_forbidden", "unexpected_keyword_argument")
 
 
 class StateModel:
@@ -79,8 +78,8 @@ class StateModel:
             return None
         try:
             state = self._adapter.validate_json(whole)
-        except ValidationError as error:
-            state = _json.parse(_without_forbidden(whole, error), self._adapter, self.what, InvalidOutput)
+        except ValidationError as error:  # Another version may have stored other keys.
+            state = _json.parse(_json.without_forbidden(whole, error), self._adapter, self.what, InvalidOutput)
         for key, (checksum, note) in notes.items() if notes else ():
             if key in self.keys and key in fields and checksum == zlib.crc32(fields[key]):
                 value = with_sent_note(getattr(state, self.keys[key]), note, self.what, InvalidOutput)
@@ -129,20 +128,3 @@ class StateModel:
 
 def encode_fields(data: Mapping[str, Any]) -> dict[str, bytes]:
     return {key: _json.encode(value) for key, value in data.items()}
-
-
-def _without_forbidden(whole: bytes, error: ValidationError) -> bytes:
-    """The JSON without the keys that a model forbids, since another version may have stored them."""
-    data = _json.decode(whole)
-    for *path, key in (each["loc"] for each in error.errors() if each["type"] in _FORBIDDEN):
-        owner = data
-        for step in path:
-            if isinstance(owner, list) and isinstance(step, int):
-                owner = owner[step]
-            elif isinstance(owner, dict) and (step in owner or step in owner.values()):
-                owner = owner.get(step, owner)  # A tag is a step too. What another member of a union forbids stays.
-            else:
-                owner = None
-        if isinstance(owner, dict):
-            owner.pop(key, None)
-    return _json.encode(data)

@@ -31,6 +31,7 @@ class Turn:
     """Its instance of a typed state."""
     values: Mapping[str, Any] = MappingProxyType({})
     """What it has taken from `ctx.state`, by key."""
+    reply: Any = None
     reply_note: Note | None = None
 
 

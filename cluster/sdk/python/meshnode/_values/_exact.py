@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import contextlib
 import copy
+import functools
 import pickle
 import typing
-from collections import defaultdict, deque
+from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Callable, Iterator
 from datetime import datetime, time
 from typing import Any
@@ -23,7 +24,7 @@ from ._losses import Loss
 from ._notes import Note, note_of, with_note, zone_name
 from ._outline import Outline, outline_of
 from ._parts import SCALARS, SETS, fingerprint, identities, is_record, parts_of, plain_form
-from ._typed import vars_of
+from ._private import loaded_attributes, looks_initial, private_attributes, records_in
 
 _AGREE = "make its serializer, alias and validator agree, so that reading its JSON changes nothing"
 _ANNOTATE = "annotate it with its own class, and give the members of a union a Literal field that tells them apart"
@@ -31,8 +32,13 @@ _NO_OUTLINE = Outline()
 
 
 def difference(given: Any, read: Any) -> Loss | None:
-    """The first part in which two values differ."""
+    """The first part in which two values differ, apart from their private attributes."""
     return _Comparison().of(given, read, is_json=False)
+
+
+def is_same(given: Any, read: Any, carry: Callable[[Any], Any]) -> bool:
+    """Whether a value has come back with neither a loss nor a conversion."""
+    return _Comparison(writes=_PrivateWrites(read, carry)).of(given, read, is_json=False) is None
 
 
 def loss_of(
@@ -53,9 +59,10 @@ def loss_of(
         return None
     if outline.has_sequence and type(given) is tuple and type(read) is list:
         given = list(given)
-    if _Comparison(outline.records).of(given, read, outline.takes_json) is None:
+    writes = _PrivateWrites(read, carry)
+    if _Comparison(outline.records, writes).of(given, read, outline.takes_json) is None:
         return None
-    comparison = _Comparison(outline.records, identities(given, set()), is_public)
+    comparison = _Comparison(outline.records, writes, identities(given, set()), is_public)
     if validate is not None:
         with contextlib.suppress(Exception):
             given = validate(given)
@@ -104,15 +111,57 @@ def check_result(value: Any, data: bytes, adapter: TypeAdapter[Any], what: str, 
     return note
 
 
+class _PrivateWrites:
+    def __init__(self, read: Any, carry: Callable[[Any], Any]) -> None:
+        self._read, self._carry = read, carry
+
+    def loss(self, given: Any, read: Any) -> Loss | None:
+        """The first private attribute of a record that code has written, and that would not come back."""
+        theirs, loaded = private_attributes(read), loaded_attributes.get()
+        for name, value in private_attributes(given).items():
+            if name in theirs and not difference(value, theirs[name]):
+                continue
+            is_written = loaded.is_written(given, name, value) if loaded else None
+            if is_written is None:
+                is_written = name not in theirs or not (
+                    looks_initial(given, name, value) or (type(given), name) in self._varying
+                )
+            if is_written and name.startswith("_"):
+                return Loss("", "a private attribute is not stored", "make it a field, without the underscore").below(
+                    name
+                )
+            if is_written:
+                return Loss(
+                    "", "this attribute would be lost", f"declare it as a field of {type(given).__name__}"
+                ).below(name)
+        return None
+
+    @functools.cached_property
+    def _varying(self) -> set[tuple[type, str]]:
+        """The attributes that differ each time that a record is made."""
+        with contextlib.suppress(MeshError, ValueError):
+            return {
+                (type(one), name)
+                for one, other in zip(records_in(self._read), records_in(self._carry(self._read)), strict=True)
+                for name, value in private_attributes(one).items()
+                if difference(value, getattr(other, name, None))
+            }
+        return set()
+
+
 class _Comparison:
     """It is strict, unless it has the ids of the given parts. Then a field's own validation may convert the field."""
 
     def __init__(
-        self, records: frozenset[type] = frozenset(), given_parts: set[int] | None = None, is_public: bool = False
+        self,
+        records: frozenset[type] = frozenset(),
+        writes: _PrivateWrites | None = None,
+        given_parts: set[int] | None = None,
+        is_public: bool = False,
     ) -> None:
         """The annotation names the `records`, so these never become JSON data."""
         self._records, self._given_parts, self._is_public = records, given_parts, is_public
-        self.has_converted = False
+        self._writes, self.has_converted = writes, False
 
     def of(self, given: Any, read: Any, is_json: bool) -> Loss | None:
         kind = type(given)
@@ -142,7 +191,11 @@ class _Comparison:
             return None
         if type(given) in (int, str) and _json.is_equal(given, read):  # As in `price: float = 0`.
             return None
-        return Loss("", f"{_named(given)} would come back as {_named(read)}", _ANNOTATE)
+        fix = _ANNOTATE
+        if isinstance(given, defaultdict | Counter | OrderedDict) and type(read) is dict:
+            arguments = "KEY" if isinstance(given, Counter) else "KEY, VALUE"
+            fix = f"annotate it as {type(given).__name__}[{arguments}], or convert it with dict()"
+        return Loss("", f"{_named(given)} would come back as {_named(read)}", fix)
 
     def _of_parts(self, given: dict[Any, Any], read: dict[Any, Any], is_json: bool) -> Loss | None:
         for name, part in given.items():
@@ -164,21 +217,19 @@ class _Comparison:
     def _of_records(self, given: Any, read: Any) -> Loss | None:
         if (data := plain_form(given)) is not None and data == plain_form(read):
             return None
-        ours, theirs = _attributes(given), _attributes(read)
+        ours, theirs = parts_of(given) or {}, parts_of(read) or {}
         for name in ours | theirs:
             if name not in ours or name not in theirs:
                 fix = f"declare it as a field of {type(given).__name__}"
                 return Loss("", f"this attribute would {'be lost' if name in ours else 'appear'}", fix).below(name)
             loss = self.of(ours[name], theirs[name], self._is_public and _has_open_field(type(given), name))
             if loss and not self._is_converted(given, read, name):
-                if name.startswith("_"):
-                    loss = Loss("", "a private attribute is not stored", "make it a field, without the underscore")
                 return loss.below(name)
-        return None
+        return self._writes.loss(given, read) if self._writes else None
 
     def _is_converted(self, given: Any, read: Any, name: str) -> bool:
         """Whether assigning the given field with validation gives the one that was read."""
-        if self._given_parts is None or name.startswith("_"):
+        if self._given_parts is None:
             return False
         if id(given) not in self._given_parts and _is_generated(given, name):
             return True
@@ -204,10 +255,6 @@ def _has_open_field(kind: type, name: str) -> bool:
         adapter = _json.adapter_for(fields[name].annotation if fields else typing.get_type_hints(kind)[name])
         return adapter is None or outline_of(adapter).takes_json
     return False
-
-
-def _attributes(record: Any) -> dict[str, Any]:
-    return {**vars_of(record), **(parts_of(record) or {}), **(getattr(record, "__pydantic_private__", None) or {})}
 
 
 def _is_generated(record: Any, name: str) -> bool:

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import hashlib
 import json
 import typing
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Container, Mapping
 from typing import Any
 
 from pydantic import TypeAdapter, ValidationError
 from pydantic_core import from_json, to_json
 
 from .._errors import InvalidInput, InvalidOutput, TooLarge
+from ._core_schema import computed_keys
 from ._losses import Loss, find_dropped_field, find_loss
 
 VALUE_BYTES_MAX = 16 << 20
@@ -126,7 +128,28 @@ def parse(data: bytes | str, adapter: TypeAdapter[Any] | None, what: str, failur
     try:
         return from_json(data) if adapter is None else adapter.validate_json(data)
     except ValidationError as error:
+        # A model writes its computed fields, although it may forbid them.
+        if adapter and (keys := computed_keys(adapter.core_schema)):
+            with contextlib.suppress(ValueError):
+                return adapter.validate_json(without_forbidden(data, error, keys))
         raise failure(f"{what} is invalid: {_summary(error)}", details={"errors": _problems(error)}) from None
+
+
+def without_forbidden(whole: bytes | str, error: ValidationError, keys: Container[str] | None = None) -> bytes:
+    """The JSON without the keys that a model forbids. Unless `keys` names them, those of a union's members stay."""
+    data = decode(whole)
+    for *path, key in (each["loc"] for each in error.errors() if each["type"] in _FORBIDDEN):
+        owner = data
+        for step in path:
+            if isinstance(owner, list) and isinstance(step, int):
+                owner = owner[step]
+            elif isinstance(owner, dict) and (step in owner or step in owner.values()):
+                owner = owner.get(step, owner)  # A tag is a step too.
+            elif keys is None:
+                owner = None
+        if isinstance(owner, dict) and (keys is None or key in keys):
+            owner.pop(key, None)
+    return encode(data)
 
 
 def adapter_for(annotation: Any) -> TypeAdapter[Any] | None:
@@ -177,6 +200,7 @@ def digest(
 
 
 _canonical = json.JSONEncoder(sort_keys=True, separators=(",", ":")).encode
+_FORBIDDEN = ("extra_forbidden", "unexpected_keyword_argument")
 _SERIALISABLE = "use JSON data, a dataclass or a pydantic model"
 _ANY: TypeAdapter[Any] = TypeAdapter(Any)
 

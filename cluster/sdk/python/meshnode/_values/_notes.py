@@ -1,20 +1,21 @@
 """What the JSON of a typed value lacks: the name of a time zone, the limit of a deque, and which fields were set.
 
 A note travels beside the JSON, which any language can still read. It is a stored format:
-`{"zone": NAME, "fold": 1, "maxlen": COUNT, "unset": [FIELD, ...], "in": [[NOTE, [PART, ...]], ...]}`, with only
-what applies.
+`{"zone": NAME, "fold": 1, "maxlen": COUNT, "unset": [FIELD, ...], "computed": [KEY, ...],
+"in": [[NOTE, [PART, ...]], ...]}`, with only what applies.
 """
 
 from __future__ import annotations
 
 import copy
 import typing
+import zlib
 from collections import deque
 from datetime import datetime, time
 from typing import Any, Literal
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-from pydantic import BaseModel
+from pydantic import BaseModel, RootModel
 from pydantic.fields import FieldInfo
 
 from .._errors import InvalidOutput
@@ -23,6 +24,9 @@ from ._losses import fields_by_key
 from ._parts import SCALARS, SETS, field_names, fingerprint, is_record, parts_of, plain_form, with_json
 
 Note = dict[str, Any]
+_MARK, _BLANKS = "\r\r\r", " \t\n\r"
+_TO_BLANKS = str.maketrans({f"{digit:x}": _BLANKS[digit // 4] + _BLANKS[digit % 4] for digit in range(16)})
+_IN_REPLY = "$exact.reply"
 
 
 def note_of(value: Any) -> Note:
@@ -39,6 +43,8 @@ def note_of(value: Any) -> Note:
         given = value.__pydantic_fields_set__
         if unset := [name for name in field_names(kind) or () if name not in given]:
             note["unset"] = unset
+        if (extra := value.__pydantic_extra__) is not None and (computed := kind.model_computed_fields):  # type: ignore[attr-defined]
+            note["computed"] = sorted({each.alias or name for name, each in computed.items()} - extra.keys())
     elif isinstance(value, deque) and value.maxlen is not None:
         note["maxlen"] = value.maxlen
     if isinstance(value, BaseModel) and plain_form(value) is not None:
@@ -60,6 +66,9 @@ def with_note(value: Any, note: Note | None) -> Any:
             value = _with_parts(value, parts, replaced)
     if "unset" in note and isinstance(value, BaseModel):
         value.__pydantic_fields_set__.difference_update(note["unset"])
+    for key in note.get("computed", ()):  # A model that allows extra fields has taken it for one.
+        (getattr(value, "__pydantic_extra__", None) or {}).pop(key, None)
+        getattr(value, "__pydantic_fields_set__", set()).discard(key)
     if "maxlen" in note and isinstance(value, deque) and len(value) <= note["maxlen"]:
         return deque(value, note["maxlen"])
     if "zone" in note and isinstance(value, datetime) and value.tzinfo is not None:
@@ -90,6 +99,39 @@ def with_output_note(value: Any, text: str | None, what: str) -> Any:
     except (TypeError, ValueError) as error:
         raise InvalidOutput(f"{what} has an invalid note: {error}") from None
     return with_sent_note(value, note, what, InvalidOutput)
+
+
+def with_trailing_note(text: str, note: Note) -> str:
+    """JSON text that ends with its note as white space, in base 4. A reader that knows no notes gets the same JSON."""
+    return text + _MARK + zlib.compress(_json.encode(note)).hex().translate(_TO_BLANKS) if note else text
+
+
+def note_in(text: str) -> Any:
+    if not (digits := text.partition(_MARK)[2].translate(str.maketrans(_BLANKS, "0123"))):
+        return None
+    return _json.decode(zlib.decompress(int(digits, 4).to_bytes(len(digits) // 4, "big")))
+
+
+def join_reply(value: Any, data: Any, note: Note) -> Any:
+    """A reply's JSON with its note. A worker that knows no notes may replay it, and must skip the note or fail."""
+    for part, json in (value, data), *((part, data[key]) for key, part in with_json(value, data)):
+        config = getattr(part, "model_config", None) or getattr(part, "__pydantic_config__", {})
+        is_object = is_record(part) and not isinstance(part, RootModel) and isinstance(json, dict)
+        if is_object and config.get("extra") in (None, "ignore"):
+            json[_IN_REPLY] = note
+            return data
+    return [_IN_REPLY, note, data]
+
+
+def split_reply(data: Any) -> tuple[Any, Any]:
+    """The JSON and the note that `join_reply` has joined."""
+    if isinstance(data, list) and len(data) == 3 and data[0] == _IN_REPLY:
+        return data[2], data[1]
+    for json in data, *(parts_of(data) or {}).values():
+        if isinstance(json, dict) and _IN_REPLY in json:
+            plain = {key: each for key, each in json.items() if key != _IN_REPLY}
+            return copy.deepcopy(data, {id(json): plain}), json[_IN_REPLY]
+    return data, None
 
 
 def zone_name(moment: datetime | time) -> str | None:

@@ -12,12 +12,12 @@ from .._errors import InvalidOutput
 from . import _json
 from ._exact import loss_of
 from ._losses import Loss, find_dropped_field
-from ._notes import note_of, with_note, with_sent_note
+from ._notes import note_in, note_of, with_note, with_sent_note, with_trailing_note
 from ._outline import outline_of
 from ._typed import Packer, Unpackable, Unpacker
 
-Record = str | dict[str, Any]
-"""JSON text, or `{"typed": TEXT}`, which a node can show too. That has the types of `_typed`, or else a `note`."""
+Record = str | dict[str, str]
+"""JSON text, which may end with a note, or `{"typed": TEXT}` with the types of `_typed`."""
 OPTION = "AgentMesh(keep_types=True)"
 
 
@@ -44,9 +44,9 @@ def restore(recorded: Record, adapter: TypeAdapter[Any] | None, what: str, *, ha
     With `has_changed`, other code has made the record, so its types may differ from today's.
     """
     if isinstance(recorded, str):
-        return _json.parse(recorded, adapter, what, InvalidOutput)
-    if "note" in recorded:
-        return with_sent_note(restore(recorded["typed"], adapter, what), recorded["note"], what, InvalidOutput)
+        return with_sent_note(
+            _json.parse(recorded, adapter, what, InvalidOutput), note_in(recorded), what, InvalidOutput
+        )
     try:
         value = (_CheckingUnpacker() if has_changed else Unpacker()).unpack(_json.decode(recorded["typed"]))
     except (LookupError, TypeError, ValueError, AttributeError) as error:
@@ -122,7 +122,7 @@ def _exactly(result: Any, text: str, value: Any, adapter: TypeAdapter[Any], what
     if loss is not None and isinstance(typed := _as_typed(result, what), dict):
         return typed, restore(typed, adapter, what)
     _json.refuse(loss, what, InvalidOutput)
-    return {"typed": text, "note": note} if note else text, value
+    return with_trailing_note(text, note), value
 
 
 def _as_typed(result: Any, what: str) -> dict[str, str] | Loss:

@@ -15,7 +15,6 @@ from typing import Any, NamedTuple
 from pydantic import TypeAdapter
 
 from .. import _threads, _tracing
-from .._actors._calls import REPLY_NOTE
 from .._actors._context import ActorContext
 from .._actors._model import VERSION
 from .._actors._reads import write_in_read
@@ -26,6 +25,7 @@ from .._errors import InvalidInput, InvalidOutput, MeshError, TooLarge
 from .._network._connection import Connection, Frame
 from .._notices import warn_once
 from .._values import _exceptions, _json
+from .._values._notes import join_reply
 from .._waiting import wait_for
 from ._actor import ActorDefinition, AfterIdle, AfterMessage, OneTime
 from ._turn_errors import Refusal, is_refusal, turn_error
@@ -184,7 +184,7 @@ class Activation:
                 adapter = definition.reply_adapter if is_for_on_receive else None
                 reply = _json.decode(_json.encode_result(reply, adapter, f"the reply of {context.path}"))
             if turn.reply_note:
-                reply = {REPLY_NOTE: turn.reply_note, "value": reply}
+                reply = join_reply(turn.reply, reply, turn.reply_note)
             self._note_parts(turn, is_checked=True)
             if migration is None:
                 self._commit(reply)

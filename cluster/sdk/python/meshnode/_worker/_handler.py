@@ -20,6 +20,7 @@ from .._run._stalls import Ending
 from .._values import _json
 from .._values._coercions import input_schema
 from .._values._contract import AgentSpec
+from .._values._core_schema import excluded_field
 from . import _code
 from ._reports import Note, Observed
 
@@ -104,6 +105,10 @@ class Handler:
             reason = str(error).splitlines()[0]
             raise TypeError(f"the agent '{self.name}' has an annotation without a JSON Schema: {reason}") from error
         self.has_text_chunks = self.contract.get("chunk_schema", {"type": "string"}).get("type") == "string"
+        has_typed_output = keep_types and self.invocable and not self.streaming
+        if has_typed_output and self.output_adapter and (name := excluded_field(self.output_adapter.core_schema)):
+            fix = "remove exclude=True, or return a model without the field, or model_dump() with the annotation dict"
+            raise TypeError(f"the output of '{self.name}' would lose its excluded field '{name}'; {fix}")
         if self.has_triggers and not self.invocable:
             raise TypeError(f"the background task '{self.name}' has no runs, so it takes no schedule or channels")
         if spec.timezone is not None and spec.schedule is None:

@@ -19,6 +19,7 @@ from .._actors._turn import Turn
 from .._errors import InvalidInput, MeshError
 from .._values import _json
 from .._values._exact import check_result
+from .._values._private import LoadedAttributes, loaded_attributes
 from ._turn_errors import Refusal
 
 Action = Callable[[], Awaitable[Any]]
@@ -96,7 +97,7 @@ class TypedTurns:
             adapter, what = signature.reply_adapter, f"the reply of {signature.title}"
             data = _json.encode_valid(reply := _json.validate(reply, adapter, what), adapter, what)
             if adapter is not None and "reply" in exact:
-                turn.reply_note = check_result(reply, data, adapter, what)
+                turn.reply, turn.reply_note = reply, check_result(reply, data, adapter, what)
             return _json.decode(data)
 
         return execute
@@ -137,6 +138,7 @@ class TypedTurns:
         context = members["_actor_context"]
         draft = self._load(context, newer_versions)
         members["_actor_state"] = draft.state
+        token = loaded_attributes.set(LoadedAttributes(draft.state)) if self._model.has_code else None
         try:
             result = await action()
             if context._reader is None:
@@ -145,6 +147,8 @@ class TypedTurns:
                 raise write_in_read(context._reader, "change the state")
             return result
         finally:
+            if token is not None:
+                loaded_attributes.reset(token)
             turn.state = members["_actor_state"]
             if not self._has_stop_hook:  # An idle actor keeps its state only as JSON.
                 del members["_actor_state"]
