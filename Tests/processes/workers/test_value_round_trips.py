@@ -21,7 +21,8 @@ from meshnode._values import _exact, _notes
 
 logging.getLogger("meshnode").setLevel(logging.CRITICAL)
 FIRST_SEED, SEEDS = int(os.environ.get("VALUE_SEED", "0")), int(os.environ.get("VALUE_SEEDS", "100"))
-AT_ONCE = 25
+AT_ONCE = 23
+"""A worker has at most 256 agents and actors, and a trial has 11."""
 OUTPUTS = ("output", "handle", "ephemeral", "result")
 """A client's call gets an `output`, and a parent a `result`."""
 WAYS = ("state", "argument", "reply", "callback", "input", "child", "start", "successor", "answer", "step", *OUTPUTS)
@@ -137,22 +138,31 @@ class Trial:
             return self.given()
 
         functions = input, child, parent, start, successor, result, answer, step, output
-        return {each.__name__: self.mesh.agent(f"{self.name}.{each.__name__}")(each) for each in functions}
+        agents = {}
+        for each in functions:
+            try:
+                agents[each.__name__] = self.mesh.agent(f"{self.name}.{each.__name__}")(each)
+            except TypeError as error:
+                if each is not output:
+                    raise
+                self.refused |= dict.fromkeys(OUTPUTS, str(error))
+        return agents
 
     async def send(self, way: str) -> None:
+        if way in self.refused:
+            return
         try:
             await getattr(self, f"_send_{way}")()
         except MeshError as error:
             self.refused[way] = f"{error.code}: {error.message}"
 
     async def _send_state(self) -> None:
-        if self.keeper is not None:
-            await self.mesh.ask(self.keeper.at().put())
-            try:
-                await self.mesh.ask(self.keeper.at().touch())
-                await self.mesh.ask(self.keeper.at().look())
-            except MeshError as error:
-                self.arrived["state"] = f"it has committed, and then {error}"
+        await self.mesh.ask(self.keeper.at().put())
+        try:
+            await self.mesh.ask(self.keeper.at().touch())
+            await self.mesh.ask(self.keeper.at().look())
+        except MeshError as error:
+            self.arrived["state"] = f"it has committed, and then {error}"
 
     async def _send_argument(self) -> None:
         await self.mesh.ask(self.porter.at().take(self.given()))
