@@ -64,11 +64,82 @@ const cents = z.codec(z.number(), z.int(), {
   encode: (amount: number) => amount / 100,
 });
 
+const sorted = (items: unknown[]) => [...new Set(items)].sort();
+
+test("a transform that leaves its own result unchanged applies once to a write", async () => {
+  const escaped = z.codec(z.string(), z.string(), { decode: decodeURIComponent, encode: encodeURIComponent });
+  const line = z.object({ count: z.int(), isNew: z.boolean().default(true) });
+  const cases: [Untyped, unknown, unknown][] = [
+    [z.url({ normalize: true }), "https://example.com", "https://example.com/"],
+    [z.string().slugify(), "A b", "a-b"],
+    [z.array(z.string().toLowerCase()).transform(sorted), ["b", "A", "a"], ["a", "b"]],
+    [z.array(z.int()).transform(sorted), [3, 1, 3], [1, 3]],
+    [
+      z.array(line).transform((all: unknown[]) => all.slice(-1)),
+      [{ count: 1 }, { count: 2 }],
+      [{ count: 2, isNew: true }],
+    ],
+    [
+      z
+        .string()
+        .nullable()
+        .transform((text: unknown) => text ?? ""),
+      null,
+      "",
+    ],
+    [z.string().trim().catch("none"), " a ", "a"],
+    [z.number().transform((sum: number) => Math.round(sum * 100) / 100), 0.1 + 0.2, 0.3],
+    [escaped, "a%20b", "a%20b"],
+  ];
+  for (const [field, value, expected] of cases) {
+    const { change, read, stored } = open(z.object({ f: field.optional() }));
+    await change((state) => (state.f = value));
+    assert.deepEqual([await read(), stored], [{ f: expected }, { f: field === escaped ? "a%2520b" : expected }]);
+  }
+});
+
+test("unknown keys follow the items that a transform sorts", async () => {
+  const byRank = (all: Untyped[]) => all.toSorted((one, other) => one.rank - other.rank);
+  const schema = z.object({ all: z.array(z.object({ rank: z.int() })).transform(byRank) });
+  const { change, stored } = open(schema, { all: [{ rank: 2, paid: true }, { rank: 3 }] });
+  await change((state) => state.all.push({ rank: 1 }));
+  assert.deepEqual(stored.all, [{ rank: 1 }, { rank: 2, paid: true }, { rank: 3 }]);
+});
+
+test("a new item does not get the unknown keys of one that a transform removes", async () => {
+  const last = z.array(z.object({ name: z.string().trim() })).transform((all: unknown[]) => all.slice(-2));
+  const { change, stored } = open(z.object({ last }), {
+    last: [
+      { name: "a", paid: true },
+      { name: "b", paid: false },
+    ],
+  });
+  await change((state) => state.last.push({ name: " c" }));
+  assert.deepEqual(stored.last, [{ name: "b", paid: false }, { name: "c" }]);
+});
+
+test("unknown keys stay beside a codec and a default that a read stores", async () => {
+  const line = z.object({ due: isoDate, id: z.string().default(() => crypto.randomUUID()) }).readonly();
+  const due = new Date(0).toISOString();
+  const { read, change, stored } = open(z.object({ line, count: z.int() }), { line: { due, paid: true }, count: 0 });
+  const { id } = (await read()).line;
+  await change((state) => state.count++);
+  assert.deepEqual(stored, { line: { due, id, paid: true }, count: 1 });
+});
+
 test("a write that would be read back differently is refused with its field", async () => {
   const company = z.object({ company: z.string() });
   const cases: [Untyped, unknown, RegExp][] = [
     [z.number().transform((euros: number) => euros * 100), 250, /a number that would come back as another one at \/f;/],
     [z.number().transform(Math.round), 0.4, /another one at \/f;/],
+    [z.array(z.number().transform(Math.round)).transform(sorted), [2, 0.4], /another one at \/f\/1;/],
+    [z.array(z.string()).catch([]), ["a", 1], /at \/f\/0;/],
+    [z.array(z.enum(["a", "b"]).catch("a")).transform(sorted), ["a", "c"], /at \/f\/1;/],
+    [
+      z.object({ id: z.string().default(() => crypto.randomUUID()), s: z.enum(["a"]).catch("a") }),
+      { s: "b" },
+      /at \/f\/s;/,
+    ],
     [z.string().transform((text: string) => `#${text}`), "a", /another one at \/f;/],
     [z.enum(["open", "paid"]).catch("open"), "payed", /another one at \/f;/],
     [
@@ -236,9 +307,9 @@ for (const [kind, schema] of Object.entries({
       [(state) => state.lines.push({ ...bun }) && state.lines.shift(), { lines: [jam, bun] }],
       [(state) => state.saved.push(state.lines.shift()), { lines: [jam], saved: [tea] }],
       [(state) => (state.lines = [{ ...state.lines[1], count: 5 }]), { lines: [{ ...jam, count: 5 }] }],
-      [(state, ctx) => (ctx.state = { ...structuredClone(state), saved: [{ ...bun }] }), { saved: [bun] }],
+      [(state, ctx) => (ctx.state = { ...state, saved: [{ ...bun }] }), { saved: [bun] }],
       [(state) => (state.lines = []), { lines: [] }],
-      [(state) => (state.owner = { name: "bob" }), { owner: { name: "bob", vip: true } }],
+      [(state) => (state.owner = { ...state.owner, name: "bob" }), { owner: { name: "bob", vip: true } }],
     ];
     for (const [body, changed] of cases) {
       const { change, stored, look } = open(schema, cart(), { isWarm: true });
@@ -248,10 +319,16 @@ for (const [kind, schema] of Object.entries({
       await change((state) => state.saved.pop());
       assert.deepEqual(stored, { ...cart(), ...changed }, String(body));
     }
-    const rebuild: Script = (state) => (state.lines = state.lines.map(({ name }: Untyped) => ({ name, count: 9 })));
-    await assert.rejects(open(schema, cart()).change(rebuild), {
-      message: /lose keys .* at \/lines\/0; change the item in place/,
-    });
+    const replacements: [Script, RegExp][] = [
+      [
+        (state) => (state.lines = state.lines.map(({ name }: Untyped) => ({ name, count: 9 }))),
+        /at \/lines\/0, .*: paid;/,
+      ],
+      [(state) => state.lines.pop() && state.lines.push({ name: "jam", count: 1 }), /at \/lines\/1, .*: paid;/],
+      [(state) => (state.owner = { name: "bob" }), /replaces the object at \/owner, .*: vip; change it in place/],
+      [(state) => (state.owner = { name: "ann" }), /at \/owner, .*: vip;/],
+    ];
+    for (const [body, message] of replacements) await assert.rejects(open(schema, cart()).change(body), { message });
   });
 }
 

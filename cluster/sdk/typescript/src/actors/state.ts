@@ -92,8 +92,7 @@ export class StoredState {
     const view = this.#view ?? (await this.#viewOfStored(base, isMigrated));
     if (!isEmpty && !isMigrated) this.#view = view;
     const copy = () => (view.isPlain ? valuesOf(view.shown) : this.#read(view.entries).then(unshared));
-    const state = view.isPlain ? valuesOf(view.shown) : await copy();
-    if (view.origin) mark(state, view.origin);
+    const state = marked(view.isPlain ? valuesOf(view.shown) : await copy(), view);
     const checkUnlisted = this.#hasUnlisted ? guardUnlisted(this.#schema.json, state, this.#what) : undefined;
     this.#hasUnlisted = checkUnlisted !== undefined;
     const differsFrom = async (left: unknown) => {
@@ -109,7 +108,7 @@ export class StoredState {
     };
     const commitRead = async () => {
       const hasDrawn = this.#schema.converts && view.entries !== base && !(await isUnborn());
-      if (hasDrawn) return this.#store(await this.#write(await copy(), view), version, true);
+      if (hasDrawn) return this.#store(await this.#write(marked(await copy(), view), view), version, true);
       return isMigrated ? this.#store(view, version, true, base) : {};
     };
     return { state, differsFrom, commit, commitRead };
@@ -150,7 +149,7 @@ export class StoredState {
       const whole = filled.length > 0 ? new Map([...entries, ...filled]) : entries;
       const view = { entries: whole, shown, isPlain, origin: originOf(stored, known) };
       // Each turn reads such a state from its JSON, which must then give these very defaults.
-      return isPlain || whole === entries ? view : await this.#write(state, view);
+      return isPlain || whole === entries ? view : await this.#write(marked(unshared(state), view), view);
     } catch (cause) {
       if (!(cause instanceof MeshError)) throw cause;
       let [source, fix] = ["the stored data", "give the actor a new `version` with a `migrate` that converts it"];
@@ -214,11 +213,12 @@ export class StoredState {
   }
 
   /** Adds the keys that the schema has hidden. A key that changes what it reads is a field's former name, and goes. */
-  async #withUnknownKeys({ json, back }: Written, state: Values, view: View): Promise<Entries> {
+  async #withUnknownKeys(written: Written, state: Values, view: View): Promise<Entries> {
+    const { json, back } = written;
     const outer = [...view.entries].filter(([key]) => !view.shown.has(key) && (json as Values)[key] === undefined);
     if (outer.length === 0 && !view.origin) return textsOf(json as Values);
     const entriesWith = (keeps: (key: string) => boolean): Entries => {
-      const whole = view.origin ? restore(json, state, view.origin, keeps, this.#what) : json;
+      const whole = view.origin ? restore(written, state, view.origin, keeps, this.#what) : json;
       return new Map([...textsOf(whole as Values), ...outer.filter(([key]) => keeps(key))]);
     };
     const isRead = async (entries: Entries) => !!difference(back, await this.#read(entries, view.entries));
@@ -251,6 +251,11 @@ export class StoredState {
     [this.#stored, this.#version, this.#view] = [next, version, isEmpty ? undefined : view];
     return changes;
   }
+}
+
+function marked(state: Values, { origin }: View): Values {
+  if (origin) mark(state, origin);
+  return state;
 }
 
 function entryOf(value: unknown): Entry {

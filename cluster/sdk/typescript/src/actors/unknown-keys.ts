@@ -3,6 +3,7 @@
 import { sdkError } from "../errors.ts";
 import { difference, own } from "../round-trip/difference.ts";
 import { mapValues } from "../round-trip/forms.ts";
+import type { Written } from "../round-trip/write.ts";
 import { isPlainObject, type Path, type Values } from "../values.ts";
 
 /** What one part of a state had when the turn began. */
@@ -18,11 +19,10 @@ export interface Origin {
 
 /** It leads from an object of a turn to its origin. Unlike the object's identity, it survives `{ ...item }`. */
 const ORIGIN = Symbol("origin");
-/** For instances, which are not spread. */
+/** For instances, which are not spread, and for frozen objects. */
 const instanceOrigins = new WeakMap<object, Origin>();
 
 const isObject = (value: unknown): value is Values => typeof value === "object" && value !== null;
-const hasUnknown = ({ unknown, parts }: Origin) => parts.size > 0 || Object.keys(unknown).length > 0;
 
 /** Compares stored JSON with the JSON of what the schema has made of it. Undefined if the schema hides nothing. */
 export function originOf(stored: unknown, known: unknown): Origin | undefined {
@@ -41,16 +41,14 @@ export function originOf(stored: unknown, known: unknown): Origin | undefined {
       if (part) parts.set(key, part);
     }
   }
-  const origin = { stored, known, unknown, parts };
-  return hasUnknown(origin) ? origin : undefined;
+  return parts.size > 0 || Object.keys(unknown).length > 0 ? { stored, known, unknown, parts } : undefined;
 }
 
 /** Ties the objects of a turn's state to their origins, so that their unknown keys follow wherever they move. */
 export function mark(value: unknown, origin: Origin, isItem = false): void {
   if (!isObject(value)) return;
   if (isItem || Object.keys(origin.unknown).length > 0) {
-    if (isPlainObject(value)) Reflect.set(value, ORIGIN, origin);
-    else instanceOrigins.set(value, origin);
+    if (!isPlainObject(value) || !Reflect.set(value, ORIGIN, origin)) instanceOrigins.set(value, origin);
   }
   const parts = partsOf(value, origin.known);
   for (const [key, part] of origin.parts) mark(own(parts, key), part, typeof key === "number");
@@ -66,51 +64,57 @@ function partsOf(value: unknown, json: unknown): object {
 }
 
 /**
- * The JSON of a state with the unknown keys that `keeps` admits. A field that was replaced gets those of its place.
- * Throws if an item with unknown keys may have been rebuilt, and not removed.
+ * The JSON of a state with the unknown keys that `keeps` admits. They belong to their object and to its copies. A new
+ * object in its place may be the same thing rebuilt, or another thing, so that turn is refused.
  */
-export function restore(json: unknown, state: unknown, root: Origin, keeps: (key: string) => boolean, what: string) {
+export function restore(written: Written, state: unknown, root: Origin, keeps: (key: string) => boolean, what: string) {
   const found = new Set<Origin>();
-  const doubts = new Map<Origin, Path>();
+  const replaced = new Map<Origin, Path>();
   const visit = (part: unknown, value: unknown, ofPlace: Origin | undefined, path: Path): unknown => {
-    const origin = markOf(value) ?? ofPlace;
+    if (!isObject(part)) return part;
+    // A codec may keep a part where it cannot be marked.
+    const isHidden =
+      !isObject(value) && ofPlace && !(difference(ofPlace.known, part) && difference(ofPlace.stored, part));
+    const origin = isHidden ? ofPlace : markOf(value);
     if (origin) found.add(origin);
-    const parts = isObject(part) ? partsOf(value, part) : {};
-    if (isPlainObject(part)) {
-      const fields = mapValues(part, (field, key) =>
-        visit(field, own(parts, key), origin?.parts.get(key), [...path, key]),
+    else if (ofPlace && Object.keys(ofPlace.unknown).length > 0) replaced.set(ofPlace, path);
+    const [parts, former] = [written.orders?.get(value) ?? partsOf(value, part), (origin ?? ofPlace)?.parts];
+    if (Array.isArray(part)) {
+      const marks = part.map((_, index) => markOf(own(parts, index)));
+      const isShown = (index: number) => isObject(own(parts, index));
+      for (const [item, index] of replacedItems([...(former?.values() ?? [])], marks, isShown))
+        replaced.set(item, [...path, index]);
+      return part.map((item, index) =>
+        visit(item, own(parts, index), isShown(index) ? undefined : former?.get(index), [...path, index]),
       );
-      const kept = Object.entries(origin?.unknown ?? {}).filter(([key]) => own(part, key) === undefined && keeps(key));
-      return { ...fields, ...Object.fromEntries(kept) };
     }
-    if (!Array.isArray(part)) return part;
-    const former = [...(origin?.parts.values() ?? [])];
-    const marks = part.map((_, index) => markOf(own(parts, index)));
-    const left = new Set(former);
-    for (const each of marks) left.delete(each as Origin);
-    const origins = marks.map((marked, index) => marked ?? takeEqual(left, part[index]));
-    const isRebuilt = !marks.some(Boolean) && part.length > 0 && !origins.every(Boolean);
-    for (const [index, item] of former.entries()) {
-      const isReplaced = isObject(part[index]) && !origins[index];
-      if (hasUnknown(item) && (isRebuilt || isReplaced)) doubts.set(item, [...path, index]);
-    }
-    return part.map((item, index) => visit(item, own(parts, index), origins[index], [...path, index]));
+    const fields = mapValues(part, (field, key) => visit(field, own(parts, key), former?.get(key), [...path, key]));
+    const kept = Object.entries(origin?.unknown ?? {}).filter(([key]) => own(part, key) === undefined && keeps(key));
+    return { ...fields, ...Object.fromEntries(kept) };
   };
-  const whole = visit(json, state, root, []);
-  for (const [item, path] of doubts) {
-    if (found.has(item)) continue;
-    const problem = `would lose keys that other code has stored in the item at /${path.join("/")}`;
-    throw sdkError("invalid_state", `${what} ${problem}; change the item in place, or copy it with { ...item }`);
+  const whole = visit(written.json, state, root, []);
+  const lost = (origin: Origin): string[] =>
+    found.has(origin) ? [] : [...Object.keys(origin.unknown), ...[...origin.parts.values()].flatMap(lost)];
+  for (const [origin, path] of replaced) {
+    if (lost(origin).length === 0) continue;
+    const problem = `replaces the object at /${path.join("/")}, which has keys that this code does not know`;
+    const fix = "change it in place or with { ...old }, or remove it in an earlier turn, or drop the keys in `migrate`";
+    throw sdkError("invalid_state", `${what} ${problem}: ${[...new Set(lost(origin))].join(", ")}; ${fix}`);
   }
   return whole;
 }
 
-function takeEqual(origins: Set<Origin>, json: unknown): Origin | undefined {
-  for (const origin of origins) {
-    // A field that has not changed still has its stored JSON.
-    if (difference(origin.known, json) && difference(origin.stored, json)) continue;
-    origins.delete(origin);
-    return origin;
+/** The former items of a list that have a new object in their place, which is after the nearest item that has stayed. */
+function replacedItems(former: Origin[], marks: (Origin | undefined)[], isObjectAt: (index: number) => boolean) {
+  const [stayed, added] = [new Set(marks), new Map<Origin | undefined, number>()];
+  let place: Origin | undefined;
+  for (const [index, origin] of marks.entries()) {
+    if (origin) place = origin;
+    else if (isObjectAt(index) && !added.has(place)) added.set(place, index);
   }
-  return undefined;
+  place = undefined;
+  return former.flatMap((item): [Origin, number][] => {
+    if (stayed.has(item)) place = item;
+    return stayed.has(item) || !added.has(place) ? [] : [[item, added.get(place) as number]];
+  });
 }

@@ -11,12 +11,6 @@ export interface Difference {
 /** Whether `back` may stand for `given`. */
 export type Allowance = (given: unknown, back: unknown) => boolean;
 
-const bare = (text: string) => text.normalize().replace(/\s+/g, " ").trim().toLowerCase();
-
-/** Whether a schema has only filled in a default, or tidied the spaces or the case of a text. */
-export const isCompletion: Allowance = (given, back) =>
-  given === undefined || (typeof given === "string" && typeof back === "string" && bare(given) === bare(back));
-
 /** The first part that differs in its class or its data. A field that is `undefined` counts as absent, and -0 as 0. */
 export function difference(given: unknown, back: unknown, allows?: Allowance, depth = 0): Difference | undefined {
   if (given === back || Object.is(given, back) || allows?.(given, back)) return undefined;
@@ -36,7 +30,7 @@ export const own = (owner: object, key: string | number): unknown =>
   Object.hasOwn(owner, key) ? (owner as Values)[key] : undefined;
 
 /** What is left to compare of two values, or false if they differ as wholes. */
-function partsOf(one: unknown, other: unknown): [object, object] | false {
+export function partsOf(one: unknown, other: unknown): [object, object] | false {
   if (typeof one !== "object" || typeof other !== "object" || !one || !other) return false;
   if (isPlainObject(one) && isPlainObject(other)) return [one, other];
   if (Array.isArray(one) && Array.isArray(other) && one.length !== other.length) return false;

@@ -2,7 +2,7 @@
 
 import { attempt, DEPTH_MAX, isPlainList, isPlainObject, type Values } from "../values.ts";
 import { isStandard, type Schema } from "../worker/schema.ts";
-import { isCompletion, own } from "./difference.ts";
+import { own } from "./difference.ts";
 
 export type Form = (value: unknown) => unknown;
 
@@ -57,12 +57,12 @@ function encoded(schema: Encoder | undefined, value: unknown): unknown {
   return schema.unwrap ? encoded(schema.unwrap(), value) : value;
 }
 
-/** The JSON with the defaults and the tidied texts of `read`, which is a form of what the schema has made of it. */
+/** The JSON with the defaults of `read`, which is a form of what the schema has made of it. */
 export function completed(json: unknown, read: unknown): unknown {
   if (Array.isArray(json) && Array.isArray(read) && json.length === read.length) {
     return json.map((item, index) => completed(item, read[index]));
   }
-  if (!isPlainObject(json) || !isPlainObject(read)) return isCompletion(json, read) ? read : json;
+  if (!isPlainObject(json) || !isPlainObject(read)) return json === undefined ? read : json;
   return { ...json, ...mapValues(read, (part, key) => completed(own(json, key), part)) };
 }
 

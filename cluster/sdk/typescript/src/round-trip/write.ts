@@ -1,20 +1,22 @@
 // The rule for every typed value: it is written as JSON from which its schema reads an equal value, or it is refused.
 
 import { type ErrorCode, MeshError, sdkError } from "../errors.ts";
-import { attempt, checkJson, encode, isJson, isPlainList, isPlainObject } from "../values.ts";
+import { attempt, checkJson, encode, isJson, isPlainList, isPlainObject, type Path, type Values } from "../values.ts";
 import { isStandard, jsonSchemaOf, parse, type Schema, type StandardSchema } from "../worker/schema.ts";
-import { type Difference, difference, isCompletion } from "./difference.ts";
-import { completed, type Form, formsOf } from "./forms.ts";
+import { changes, lossIn, type Orders } from "./conversions.ts";
+import { type Difference, difference } from "./difference.ts";
+import { type Form, formsOf } from "./forms.ts";
 
 /** A value as JSON, and as its reader gets it. */
 export interface Written {
   json: unknown;
   back: unknown;
+  orders?: Orders;
 }
 
 /**
- * Finds the JSON for a value that a schema has produced. If the schema only completes the value, the JSON has those
- * completions, so that they happen once. `read` gets JSON that passes `checkJson`, and must not change it.
+ * Finds the JSON for a value that a schema has produced. If the schema converts the value, and leaves its own result
+ * unchanged, the JSON is that of the result. `read` gets JSON that passes `checkJson`, and must not change it.
  */
 export async function write(
   value: unknown,
@@ -27,21 +29,54 @@ export async function write(
     checkJson(json, what, code);
     return { json, back: await read(json) };
   };
+  const inexact: [Form, Written][] = [];
   let refusal: unknown;
+  const refuse = (error: unknown) => {
+    if (!(error instanceof MeshError)) throw error;
+    refusal = error;
+  };
   for (const form of forms) {
+    const first = await readBack(form(value)).catch(refuse);
+    if (first && !difference(value, first.back)) return first;
+    if (first) inexact.unshift([form, first]);
+  }
+  for (const [form, first] of inexact) {
     try {
-      const first = await readBack(form(value));
-      if (!difference(value, first.back)) return first;
-      checkSame(difference(value, first.back, isCompletion), what, code);
-      const second = await readBack(completed(first.json, form(first.back)));
-      checkSame(difference(first.back, second.back), what, code);
-      return second;
+      const orders: Orders = new Map();
+      checkSame(lossIn(changes(value, first.back, orders)), what, code);
+      const second = await readBack(form(first.back));
+      checkSame(difference(first.back, second.back) ?? (await fallbackIn(first, second.json, read)), what, code);
+      return { ...second, orders };
     } catch (error) {
-      if (!(error instanceof MeshError)) throw error;
-      refusal = error;
+      refuse(error);
     }
   }
   throw refusal;
+}
+
+/** A converted part for which the schema gives the same whatever is written there, as with a fallback for errors. */
+async function fallbackIn(first: Written, converted: unknown, read: (json: unknown) => Promise<unknown>) {
+  /** The places that refuse an invalid value. All items of a list count as one. */
+  const strict = new Set<string>();
+  for (const change of changes(first.json, converted)) {
+    const place = change.path.filter((key) => typeof key === "string").join("/");
+    if (strict.has(place)) continue;
+    try {
+      const back = await read(spoiled(first.json, change.path));
+      // Only what differs in two reads of the same JSON, such as a drawn default, may differ.
+      const [found, drawn] = [changes(first.back, back), changes(first.back, await read(first.json))];
+      if (found.length <= drawn.length) return change;
+    } catch {
+      strict.add(place);
+    }
+  }
+  return undefined;
+}
+
+function spoiled(json: unknown, [key, ...rest]: Path): unknown {
+  if (key === undefined) return [[{ $invalid: null }]];
+  const part = spoiled((json as Values)[key], rest);
+  return Array.isArray(json) ? json.with(key as number, part) : { ...(json as Values), [key]: part };
 }
 
 /** Throws the refusal for a difference. It quotes no value, since a caller may not be allowed to see the state. */
@@ -75,7 +110,7 @@ export function writeInput(value: unknown, schema: Schema | undefined, what: str
       const verdict = (schema as StandardSchema)["~standard"].validate(JSON.parse(encode(json, what)));
       // A call is made at once, so it cannot wait for a schema.
       if (verdict instanceof Promise) return void verdict.catch(() => {});
-      return !verdict.issues && !difference(value, verdict.value, isCompletion);
+      return !verdict.issues && !lossIn(changes(value, verdict.value));
     };
     for (const form of schema && isStandard(schema) ? formsOf(schema) : []) {
       const json = attempt(() => form(value), undefined);
