@@ -10,7 +10,7 @@ from .._errors import InvalidOutput, MeshError
 from .._values import _json
 from .._values._exact import difference, is_same
 from .._values._parts import plain_form
-from .._values._typed import vars_of
+from .._values._private import private_attributes
 from ._model import NOTES, RESERVED, StateModel, encode_fields
 from ._state import State
 from ._unknown import UnknownKeys, with_defaults
@@ -41,7 +41,7 @@ class Draft:
         self._encoded = model.encode(self.state)
         """It has the defaults, and lacks what the type does not know."""
         self._plain = plain_form(self.state)
-        self._attributes = _own_attributes(self.state) if self._plain is None else None
+        self._attributes = repr(private_attributes(self.state)) if self._plain is None else None
         self._before, self._unknown = self._raw, None
         if self._encoded != self._stored:
             self._before = encode_fields(known := _json.decode(self._encoded))
@@ -64,7 +64,7 @@ class Draft:
         if self._plain is not None:
             return plain_form(state) != self._plain
         try:
-            return self._model.encode(state) != self._encoded or _own_attributes(state) != self._attributes
+            return self._model.encode(state) != self._encoded or repr(private_attributes(state)) != self._attributes
         except InvalidOutput:
             return True
 
@@ -159,11 +159,6 @@ class Draft:
             return self._model.parse(whole or _json.join(fields), fields, notes)
         except MeshError as error:  # A validator may have raised it, and it must not count as a refusal.
             raise ValueError(error.message) from None
-
-
-def _own_attributes(state: Any) -> tuple[set[str], str]:
-    """What a change of the state's JSON would not show: the names of its attributes, and its private ones."""
-    return set(vars_of(state)), repr(getattr(state, "__pydantic_private__", None))
 
 
 def _adds_key(known: Any, stored: Any, names: Container[str]) -> bool:

@@ -117,8 +117,10 @@ class _PrivateWrites:
 
     def loss(self, given: Any, read: Any) -> Loss | None:
         """The first private attribute of a record that code has written, and that would not come back."""
+        if not (ours := private_attributes(given)):
+            return None
         theirs, loaded = private_attributes(read), loaded_attributes.get()
-        for name, value in private_attributes(given).items():
+        for name, value in ours.items():
             if name in theirs and not difference(value, theirs[name]):
                 continue
             is_written = loaded.is_written(given, name, value) if loaded else None
@@ -171,10 +173,12 @@ class _Comparison:
             return None if given == read or (given != given and read != read) else _CHANGED
         if kind in (list, dict) and (data := fingerprint(given)) is not None and data == fingerprint(read):
             return None
-        if isinstance(given, datetime | time):
-            return _of_times(given, read)
+        if kind is list and len(given) == len(read):
+            return self._of_parts(dict(enumerate(given)), dict(enumerate(read)), is_json)
         if is_record(given):
             return self._of_records(given, read)
+        if isinstance(given, datetime | time):
+            return _of_times(given, read)
         if (parts := parts_of(given)) is None:
             return None if _is_same_object(given, read) else _CHANGED
         if len(given) != len(read):

@@ -40,15 +40,15 @@ def note_of(value: Any) -> Note:
         return {"fold": 1} if value.fold and value.tzinfo is None else {}
     note: Note = {}
     if isinstance(value, BaseModel):
-        given = value.__pydantic_fields_set__
-        if unset := [name for name in field_names(kind) or () if name not in given]:
-            note["unset"] = unset
+        given, names = value.__pydantic_fields_set__, field_names(kind) or ()
+        if not given.issuperset(names):
+            note["unset"] = [name for name in names if name not in given]
         if (extra := value.__pydantic_extra__) is not None and (computed := kind.model_computed_fields):  # type: ignore[attr-defined]
             note["computed"] = sorted({each.alias or name for name, each in computed.items()} - extra.keys())
+        if plain_form(value) is not None:
+            return note
     elif isinstance(value, deque) and value.maxlen is not None:
         note["maxlen"] = value.maxlen
-    if isinstance(value, BaseModel) and plain_form(value) is not None:
-        return note
     groups: dict[str, list[Any]] = {}
     for name, part in (parts_of(value) or {}).items():
         if type(part) not in SCALARS and (inner := note_of(part)):

@@ -55,7 +55,8 @@ loaded_attributes: ContextVar[LoadedAttributes | None] = ContextVar("meshnode_lo
 
 def private_attributes(record: Any) -> dict[str, Any]:
     kind: type = type(record)
-    others = {name: value for name, value in vars_of(record).items() if name not in (field_names(kind) or ())}
+    names = getattr(record, "__dict__", {}).keys() - (field_names(kind) or ())
+    others = {name: value for name, value in vars_of(record).items() if name in names} if names else {}
     return others | (getattr(record, "__pydantic_private__", None) or {})
 
 
