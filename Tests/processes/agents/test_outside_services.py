@@ -147,14 +147,30 @@ class OutsideServices(MemoryCase):
             return self.use(self.agent_with(tool), "show")
 
         self.assertEqual(result("${MODEL_KEY} ${UNSET_ONE:-none} $${A} ${b}"), "[redacted] none ${A} ${b}")
-        self.assertEqual(result("${UNSET_ONE} ${MESHNODE_TOKEN}"), "${UNSET_ONE} ${MESHNODE_TOKEN}")
+        self.assertIn("${UNSET_ONE}, which is not set on this node", result("${UNSET_ONE}"))
+        self.assertIn("${MESHNODE_TOKEN}, which is a secret of the mesh", result("${MESHNODE_TOKEN}"))
+
+    def test_a_missing_variable_is_never_sent_as_its_name(self) -> None:
+        hook = self.webhook(["sent"])
+        tool = webhook_tool(hook, headers={"X-Tenant": "${UNSET_ONE}"})
+
+        def preview(tool: dict) -> str:
+            definition = self.definition("a", hook, tools=[tool])
+            return self.node.command("apply", "-f", "-", "--dry-run", input=definition).stderr
+
+        self.assertIn("'lookup' needs ${UNSET_ONE}", preview(tool))
+        self.assertIn("the header X-Tenant names ${UNSET_ONE}", self.use(self.agent_with(tool), "lookup", order=1))
+        failed = self.ask(self.agent(hook, primary={"headers": {"X-Tenant": "${UNSET_ONE}"}}), status="failed")
+        self.assertIn("${UNSET_ONE}, which is not set", failed["error"]["message"])
+        server = {"name": "calc", "type": "mcp_stdio", "command": ["true"], "environment": {"A": "${UNSET_ONE}"}}
+        self.assertIn("${UNSET_ONE}", self.ask(self.agent_with(server), status="failed")["error"]["message"])
+        self.assertEqual(hook.requests, [])
+        self.assertIn("cannot give a stored secret", preview({**server, "environment": {"A": "${secret:crm}"}}))
 
     def test_headers_get_their_variables_and_an_echo_of_them_is_redacted(self) -> None:
-        headers = {"X-Secret": "key=${MODEL_KEY}", "X-Text": "${UNSET_ONE}"}
+        headers = {"X-Secret": "key=${MODEL_KEY}", "X-Text": "$${UNSET_ONE}"}
         hook = self.webhook(*([Status(status, f"got {API_KEY}")] for status in (200, 403)))
         tool = webhook_tool(hook, headers=headers)
-        applied = self.node.command("apply", "-f", "-", "--dry-run", input=self.definition("a", hook, tools=[tool]))
-        self.assertIn("'lookup' gets the text ${UNSET_ONE}", self.succeed(applied).stderr)
         echo = {"content": [{"type": "text", "text": f"got {API_KEY}"}]}
         agent = self.agent_with(tool, self.server(lambda request: mcp(request, result=echo), headers=headers))
         for name in "lookup", "lookup", "look":

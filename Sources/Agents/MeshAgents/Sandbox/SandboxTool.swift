@@ -213,7 +213,7 @@ public struct SandboxTool: Sendable {
 
     private func job(for arguments: JSONValue, key: String) throws(AgentError) -> (Sandbox.Job, input: [UInt8]) {
         if let program = self.program {
-            var job = Sandbox.Job(program.prepared())
+            var job = Sandbox.Job(try program.prepared())
             job.environment[ToolProgram.keyVariable] = key
             job.environment["TRACEPARENT"] = StepActivity.current?.traceparent
             return (job, JSON.encode(arguments) + [0x0A])

@@ -24,7 +24,7 @@ struct ExecTool: ExternalTool {
         let subject = "the program '\(self.exec.command[0])'"
         try await self.program.checkKeepsSecrets(arguments)
         return try await ToolLimits.run(subject, within: timeout) {
-            var exec = self.program.prepared()
+            var exec = try self.program.prepared()
             exec.environment.append(Label(ToolProgram.keyVariable, idempotencyKey))
             if let trace = StepActivity.current?.traceparent { exec.environment.append(Label("TRACEPARENT", trace)) }
             try await environment.programs.acquire()
@@ -45,7 +45,7 @@ extension ToolProgram {
     package static func runner(guardian: OrphanGuard?) -> Runner {
         { program, subject in
             let outcome = await ProgramRun.run(
-                program.prepared(), input: [], outputBytesMax: ToolLimits.readBytesMax, guardian: guardian)
+                try program.prepared(), input: [], outputBytesMax: ToolLimits.readBytesMax, guardian: guardian)
             return try program.output(of: outcome, subject: subject, owner: "token")
         }
     }

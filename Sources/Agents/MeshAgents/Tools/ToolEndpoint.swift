@@ -49,7 +49,7 @@ struct ToolEndpoint: Sendable {
         do throws(AgentError) {
             let key = try await self.keySource?.resolve() ?? token
             var request = HTTPClientRequest(posting: body, to: self.url, key: key, in: self.keyHeader)
-            let (others, stored) = try await self.headers.add(to: &request, of: "the tool")
+            let (others, stored) = try await self.headers.add(to: &request)
             var hidden = APIKey.hiding(self.url.credentials + others, inErrors: self.url.hiddenParts, beside: key)
             hidden.sent = body
             return (request, hidden.hiding(stored: stored))

@@ -120,7 +120,7 @@ struct NetworkRule: Sendable {
             request.headers.add(name: "Authorization", value: "Basic " + basic)
             return (request.headers, [token, basic])
         }
-        let found = try await self.headers?.add(to: &request, of: "the rule for \(self.url)")
+        let found = try await self.headers?.add(to: &request)
         return (request.headers, found.map { $0.others + $0.stored } ?? [])
     }
 }

@@ -22,7 +22,7 @@ final class ModelCredentials: Sendable {
         let key = try await self.key(for: access)
         var request = HTTPClientRequest(posting: body, to: endpoint, key: key, in: access.keyHeader)
         request.headers.add(contentsOf: adding.map { ($0.key, $0.value) })
-        let (others, stored) = try await access.headers.add(to: &request, of: "the model")
+        let (others, stored) = try await access.headers.add(to: &request)
         guard key != nil || !(others + stored).isEmpty else { return (request, nil) }
         var hidden = APIKey.hiding(others, inErrors: [], beside: key).hiding(stored: stored)
         hidden.sent = body

@@ -61,8 +61,8 @@ package struct RequestHeaders: Sendable {
         header.isIdentifier(bytesMax: 128, punctuation: "-_.") && !self.managedHeaders.contains(header.lowercased())
     }
 
-    /// Returns the secrets in the headers, with the stored ones apart. `subject` begins a warning.
-    package func add(to request: inout HTTPClientRequest, of subject: String) async throws(AgentError) -> (
+    /// Returns the secrets in the headers, with the stored ones apart.
+    package func add(to request: inout HTTPClientRequest) async throws(AgentError) -> (
         others: [String], stored: [String]
     ) {
         var secrets = [String]()
@@ -70,7 +70,8 @@ package struct RequestHeaders: Sendable {
         await SecretVault.fetchKeys(for: self.secrets)
         for reference in self.secrets { stored[reference.name] = try reference.value() }
         for (name, value) in self.values {
-            let expansion = value.expandingVariables(of: subject, secrets: stored)
+            let expansion = VariableExpansion(value, secrets: stored)
+            try expansion.check("the header \(name)", failingWith: .apiKeyMissing)
             secrets += expansion.values
             if expansion.secretNames.isEmpty { secrets += Credentials.found(inHeader: expansion.text, named: name) }
             // The HTTP client's own error would quote the value, which may be a secret.

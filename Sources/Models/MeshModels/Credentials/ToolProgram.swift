@@ -38,6 +38,11 @@ package struct ToolProgram: Sendable {
         {
             throw fields.error("environment", "cannot set the variable '\(name.prefix(64))'")
         }
+        for (name, value) in variables.sorted(by: <) where !VariableExpansion(value).secretNames.isEmpty {
+            fields.refuse(
+                "environment", "cannot give a stored secret to a program, as \(name.prefix(64)) would",
+                hint: "provide it to the daemon as a variable, and write ${NAME}")
+        }
         let directory: String? = try fields.optional("directory")
         if let directory, !directory.hasPrefix("/") || directory.utf8.contains(0) {
             throw fields.error("directory", "must be an absolute path")
@@ -64,9 +69,13 @@ package struct ToolProgram: Sendable {
     }
 
     /// As it is started now.
-    package func prepared() -> ActorDefinition.Exec {
+    package func prepared() throws(AgentError) -> ActorDefinition.Exec {
         var exec = self.exec
-        exec.environment = exec.environment.map { Label($0.key, $0.value.expandingVariables().text) }
+        for (index, variable) in self.exec.environment.enumerated() {
+            let expansion = VariableExpansion(variable.value)
+            try expansion.check("the program's variable \(variable.key)", failingWith: .toolUnavailable)
+            exec.environment[index] = Label(variable.key, expansion.text)
+        }
         exec.environment.append(Label(Inheritance.variable, self.inheritance.text))
         return exec
     }

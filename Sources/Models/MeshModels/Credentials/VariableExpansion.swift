@@ -1,16 +1,15 @@
 internal import FoundationEssentials
 package import MeshAPI
-internal import MeshRuns
 
 /// A text in which `${NAME}` and `${NAME:-DEFAULT}` were replaced by variables of the daemon, and `$${` by `${`.
 ///
-/// Names are in capitals. A name that is not set stays as it is written, since a definition may mean that text.
+/// Names are in capitals. Any other text in braces stays as it is written.
 package struct VariableExpansion {
     private(set) var text = ""
     /// What the variables have contributed, without surrounding white space.
     private(set) var values: [String] = []
-    /// About the names that stay. They lack their subject.
-    private(set) var warnings: [String] = []
+    /// The names that have no value on this node. While there is one, `text` must not be used.
+    private var missing: [String] = []
 
     /// The names in `${secret:NAME}`.
     private(set) var secretNames: [String] = []
@@ -39,15 +38,13 @@ package struct VariableExpansion {
         let name = String(parts[0])
         guard name.isIdentifier(bytesMax: 128, punctuation: "_"), name == name.uppercased() else { return nil }
         guard !Secrets.meshVariables.contains(name) else {
-            self.warnings.append("gets the text ${\(name)}, since that is a secret of the mesh; use an API key")
+            self.missing.append(name)
             return nil
         }
         let value = ProcessInfo.processInfo.environment[name]
         if parts.count == 2, value?.isEmpty != false { return String(parts[1]) }
         guard let value else {
-            self.warnings.append(
-                "gets the text ${\(name)}, since the variable \(name) is not set on this node; "
-                    + "provide it to the daemon, or write $${\(name)} for the text")
+            self.missing.append(name)
             return nil
         }
         var trimmed = value.drop(while: \.isWhitespace)
@@ -56,20 +53,30 @@ package struct VariableExpansion {
         return value
     }
 
+    /// One for each name without a value. They lack their subject.
+    var warnings: [String] {
+        self.missing.map(Self.lack).map { "needs \($0.cause); \($0.fix)" }
+    }
+
+    /// Throws if a name has no value.
+    func check(_ place: String, failingWith code: AgentError.Code) throws(AgentError) {
+        guard let lack = self.missing.first.map(Self.lack) else { return }
+        throw AgentError(code, "\(place) names \(lack.cause)", hint: lack.fix)
+    }
+
+    private static func lack(of name: String) -> (cause: String, fix: String) {
+        if Secrets.meshVariables.contains(name) { return ("${\(name)}, which is a secret of the mesh", "use an API key") }
+        return (
+            "${\(name)}, which is not set on this node",
+            "provide it to the daemon, give it a default with ${\(name):-}, or write $${\(name)} for the text"
+        )
+    }
+
     /// For an entry of `spec.tools`.
     package static func warnings(ofTool tool: JSONValue) -> [String] {
         let texts = ["environment", "headers"].flatMap { (tool[$0]?.object?.dictionary ?? [:]).values }
         return Set(texts.flatMap { VariableExpansion($0.text).warnings }).sorted().map {
             "the tool '\(tool["name"]?.text ?? "")' \($0)"
         }
-    }
-}
-
-extension String {
-    /// The step that is executing gets the warnings.
-    func expandingVariables(of subject: String = "the tool", secrets: [String: String] = [:]) -> VariableExpansion {
-        let expansion = VariableExpansion(self, secrets: secrets)
-        for warning in expansion.warnings { StepActivity.current?.warn("\(subject) \(warning)") }
-        return expansion
     }
 }

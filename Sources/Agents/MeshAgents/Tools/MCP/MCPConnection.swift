@@ -2,6 +2,7 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshJournal
 internal import MeshModels
+internal import MeshPlacement
 internal import MeshRuns
 internal import MeshSandbox
 internal import MeshSupport
@@ -191,7 +192,8 @@ final class MCPConnection: Sendable {
         case .http: return
         case .sse(let endpoint): await self.readStream(at: endpoint)
         case .stdio(let program):
-            let exec = program.prepared()
+            let exec: ActorDefinition.Exec
+            do { exec = try program.prepared() } catch { return self.close(error) }
             let outcome = await ProgramRun.exchangeLines(
                 with: self.sandbox?.supervisor(of: Sandbox.Job(exec)) ?? exec, input: self.input,
                 lineBytesMax: Self.messageBytesMax,
