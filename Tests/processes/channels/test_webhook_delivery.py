@@ -105,6 +105,34 @@ class Delivery(AccessCase):
         self.assertIn("phone number", send("3")["reason"])
         self.post(agent, "{}", {"X-Gitlab-Token": SECRET}, 401, "whatsapp")
 
+    def whatsapp(self, api, **fields):
+        config = dict.fromkeys(["app_secret", "access_token", "verify_token"], "${HOOK}")
+        return {"type": "whatsapp", "config": {**config, "api_url": api.url, "phone_number_id": "1"}, **fields}
+
+    def write(self, agent, *messages, status=200):
+        listed = [{"id": text, "from": sender, "type": "text", "text": {"body": text}} for sender, text in messages]
+        body = json.dumps({"entry": [{"changes": [{"value": {"messages": listed}}]}]})
+        return self.post(agent, body, hub(body), status, "whatsapp")
+
+    def test_whatsapp_must_deliver_a_message_above_the_rate_limit_again(self):
+        api = self.webhook(*[["{}"]] * 3)
+        agent = self.flow(self.whatsapp(api, rate_limit={"max_calls": 1, "window": 600}))
+        messages = ("351", "first"), ("351", "second"), ("352", "other")
+        self.write(agent, *messages, status=429)
+        api.wait_requests(2)
+        self.apply_flow(agent, self.whatsapp(api, rate_limit={"max_calls": 2, "window": 600}))
+        for run in self.write(agent, *messages)["runs"]:
+            self.wait_run(run)
+        self.assertEqual(sorted(each.body["text"]["body"] for each in api.requests), ["first", "other", "second"])
+
+    def test_a_sender_in_whatsapp_hears_of_a_failed_run(self):
+        api = self.webhook(["{}"])
+        agent = self.agent(self.model([Status(400, "a private cause")]), channels=[self.whatsapp(api)])
+        [run] = self.write(agent, ("351", "hi"))["runs"]
+        code = self.wait_run(run, "failed")["error"]["code"]
+        [notice] = api.requests
+        self.assertEqual(notice.body["text"]["body"], f"There is no answer, because the run {run[:12]} has failed with {code}.")
+
     def test_the_input_is_a_template(self):
         agent = self.flow(channel(input="{{ event.title }}\n{{ event.body or '' }}", labels={"t": "{{ event.title }}"}))
         answer = self.github(agent, "issues", {"title": "é" * 200, "body": "{{ 1 }}"})

@@ -13,22 +13,31 @@ extension [Channel] {
     func replying(to run: RunContext, using http: OutboundClient, _ answer: () async throws -> JSONValue) async throws
         -> JSONValue
     {
-        let output = try await answer()
         guard let origin = run.variables["channel"],
             let channel = self.filter({ $0.kind.rawValue == origin.string(at: "type") })
                 .dropFirst(Swift.max(0, origin["index"]?.integer ?? 0)).first,
             case (let id, let sender) = (origin.string(at: "id"), origin.string(at: "sender")),
             run.id == scoped(digest(run.agent, channel.idempotencyKey(of: id, from: sender)), to: channel.caller.id)
-        else { return output }
+        else { return try await answer() }
+        func send(_ bodies: [JSONValue], as name: String) async throws {
+            for (index, body) in bodies.enumerated() {
+                _ = try await run.step("reply", name: channel.kind.rawValue, key: "\(name)/\(index)") { step in
+                    try await channel.deliver(body, key: step.idempotencyKey, using: http)
+                }
+            }
+        }
+        let output: JSONValue
+        do { output = try await answer() } catch let error as AgentError where channel.kind == .whatsapp {
+            // The error's message is for operators. The run fails with it, also if the notice cannot be sent.
+            let notice = "There is no answer, because the run \(run.id.prefix(12)) has failed with \(error.code)."
+            try? await send(WhatsApp.bodies(of: notice, to: sender), as: "notice")
+            throw error
+        }
         let reply: JSONValue = ["id": .string(id), "sender": .string(sender), "run": .string(run.id), "output": output]
         let bodies =
             channel.kind == .whatsapp
             ? WhatsApp.bodies(of: output.text, to: sender) : channel.replyURL == nil ? [] : [reply]
-        for (index, body) in bodies.enumerated() {
-            _ = try await run.step("reply", name: channel.kind.rawValue, key: "reply/\(index)") { step in
-                try await channel.deliver(body, key: step.idempotencyKey, using: http)
-            }
-        }
+        try await send(bodies, as: "reply")
         return output
     }
 }

@@ -153,12 +153,20 @@ struct ChannelDelivery {
         var seen = Set<[String]>()
         var runs: [String] = []
         var notes: [String] = []
+        var overload: MeshError?
         for message in lists.joined() where seen.insert([message.sender, message.id]).inserted {
-            let (receipt, taker) = try await self.offer { rank in
-                guard keys[rank].contains([message.sender, message.id]) else {
-                    return .declined("the message is for another phone number")
+            let (receipt, taker): (ChannelInbox.Receipt, Channel?)
+            do {
+                (receipt, taker) = try await self.offer { rank in
+                    guard keys[rank].contains([message.sender, message.id]) else {
+                        return .declined("the message is for another phone number")
+                    }
+                    return try await self.receive(message, rank: rank)
                 }
-                return try await self.receive(message, rank: rank)
+            } catch let error as MeshError where error.code == .overloaded {
+                // One sender's limit must not hold up the others in the same request.
+                overload = error
+                continue
             }
             if case .skipped(let reason) = receipt, !notes.contains(reason) { notes.append(reason) }
             guard case .started(let started, let warnings) = receipt else { continue }
@@ -166,6 +174,7 @@ struct ChannelDelivery {
             runs += started
             notes += warnings
         }
+        if let overload { throw overload }
         guard !seen.isEmpty else {
             return .skipped("the request has no text or caption for the channel's phone number")
         }
@@ -188,10 +197,8 @@ struct ChannelDelivery {
             if let reason = self.ticketRefusal(of: start) { return .declined(reason) }
             try self.readInput(of: &start, for: channel)
             warnings += try await self.settleBase(of: &start, in: inbox)
-            guard
-                try await inbox.admits(
-                    start, from: message.sender, channel.limit ?? ChannelInbox.messageLimit, rank: rank)
-            else { return .dropped("the sender has exceeded the channel's rate_limit") }
+            let limit = channel.limit ?? ChannelInbox.messageLimit
+            _ = try await inbox.admits(start, from: message.sender, limit, rank: rank)
             return .taken([try await inbox.service.start(start)], warnings: warnings)
         }
     }

@@ -182,6 +182,8 @@ public struct ChannelInbox: Sendable {
         return RunStart(agent: self.agent, input: input, variables: ["channel": .object(origin)], idempotencyKey: key)
     }
 
+    /// Above the limit, it throws, so that the service delivers the message again. Slack would not, and gets false.
+    ///
     /// - Parameter rank: the channel's place among those with its secret, each of which counts by itself.
     func admits(_ start: RunStart, from sender: String, _ limit: RateLimit?, rank: Int = 0) async throws -> Bool {
         let kind = self.channels[0].kind
@@ -192,8 +194,9 @@ public struct ChannelInbox: Sendable {
                 using: self.service.actors)
             return true
         } catch let error as AgentError {
-            // WhatsApp would send the whole request again, with the messages of other senders.
-            guard kind == .webhook else { return false }
+            // A request comes again as a whole, also with the messages that it has started before.
+            if try await self.earlierRun(of: start) != nil { return true }
+            guard kind != .slack else { return false }
             throw MeshError(.overloaded, error.message, hint: error.hint, retryAfter: .seconds(1))
         }
     }
