@@ -79,12 +79,13 @@ class Choice(GPUCase):
         self.deploy("chat", gpu={"memory": "11GiB"}, args=["-c", "32768"])
         self.assertEqual(self.engine("chat")["taken"], 7900 + 4096)
 
-    def test_only_a_program_that_does_not_know_the_listing_starts_without_it(self) -> None:
+    def test_a_program_that_cannot_list_its_devices_does_not_start(self) -> None:
         self.start(Machine(RTX_4090))
         old = 'case $1 in --list-devices) echo "error: invalid argument: $1" >&2; exit 1;; --help) exit;; esac'
         self.deploy("old", program=self.wrapper("old", old), gpu={"memory": "8GiB"})
-        self.assertEqual(self.engine("old")["cards"], [RTX_4090.name])
-        self.assertIn("does not know --list-devices", self.explain("old"))
+        status, message = self.ask("old")
+        self.assertEqual(status, 503)
+        self.assertIn("does not know --list-devices", message)
         scripts = {
             "fails": "case $1 in --list-devices) echo no driver >&2; exit 1;; --help) exec echo --list-devices;; esac",
             "crashes": "case $1 in --list-devices | --help) echo no driver >&2; kill -KILL $$;; esac",

@@ -33,6 +33,12 @@ struct Ledger: Codable, Hashable, Sendable {
         var isUnassigned: Bool { self.awaitsDevices == true }
         var isReady: Bool { self.readyAt != nil && !self.isStopping }
         var isStarting: Bool { self.readyAt == nil && !self.isStopping }
+
+        /// Nodes on one machine know a device by the same UUID.
+        func sharesDevice(with other: Replica) -> Bool {
+            self.node == other.node && !Set(self.devices).isDisjoint(with: other.devices)
+                || !Set(self.uuids ?? []).isDisjoint(with: other.uuids ?? [])
+        }
     }
 
     /// The recent failures of one revision on one node.

@@ -84,7 +84,8 @@ struct LlamaBinder: Sendable {
         var binding = try await self.bound(to: self.claim.acquire(need))
         let margins = binding.devices.map { "\(self.claim.margin(on: $0) >> 20)" }
         binding.variables["LLAMA_ARG_FIT_TARGET"] = margins.joined(separator: ",")
-        guard let reason else { return binding }
+        // Memory beyond the reservation may be another replica's, which has not allocated it yet.
+        guard let reason, !self.claim.replica.sharesDevices else { return binding }
         binding.fit.warnings.append("the engine may exceed its reservation, because \(reason)")
         // The margin must not shorten the usual context while the card has room. A floor that does not fit ends the engine.
         let taken = max(written * binding.devices.count, self.tools(binding).size(of: self.model))
@@ -140,10 +141,7 @@ struct LlamaBinder: Sendable {
         let tools = self.tools(binding)
         let program = tools.server.command[0]
         guard let listed = try await tools.devices() else {
-            binding.fit.warnings.append(
-                "\(program) does not know --list-devices, so the engine may use another GPU or the CPU; update llama.cpp"
-            )
-            return binding
+            throw ReplicaFailure("\(program) does not know --list-devices, so it cannot be bound to a GPU; update llama.cpp")
         }
         var match = DeviceMatch(gpus: self.claim.host.gpus, listed: listed)
         if !listed.isEmpty, match.needsAddresses(for: devices) {

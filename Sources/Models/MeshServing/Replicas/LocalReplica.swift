@@ -14,6 +14,7 @@ final class LocalReplica: Sendable {
         var entry: Ledger.Replica
         var need: GPUNeed?
         var fit: EngineFit?
+        var sharesDevices = false
         var phase = Phase.starting
         var progress = "starting"
         /// Set when it is to stop: the time by which its work must end.
@@ -47,6 +48,12 @@ final class LocalReplica: Sendable {
     var fit: EngineFit? {
         get { self.state.withLock { $0.fit } }
         set { self.state.withLock { $0.fit = newValue } }
+    }
+
+    /// Whether another replica has a reservation on one of its devices.
+    var sharesDevices: Bool {
+        get { self.state.withLock { $0.sharesDevices } }
+        set { self.state.withLock { $0.sharesDevices = newValue } }
     }
 
     var phase: Phase {

@@ -47,7 +47,9 @@ final class Supervisor: Sendable {
 
         var (starts, reports): ([LocalReplica], [Ledger.Change]) = ([], [])
         for entry in entries {
+            let sharesDevices = ledger.replicas.contains { $0.id != entry.id && $0.sharesDevice(with: entry) }
             if let replica = self[entry.id] {
+                replica.sharesDevices = sharesDevices
                 if entry.isStopping {
                     replica.stop()
                 } else if occupied.isDisjoint(with: entry.devices) {
@@ -69,6 +71,7 @@ final class Supervisor: Sendable {
                 deployment.revision == entry.revision
             {
                 let replica = LocalReplica(entry, of: deployment, onNeed: self.onNeed)
+                replica.sharesDevices = sharesDevices
                 self.state.withLock { state in
                     guard !state.isClosed else { return }
                     state.replicas[entry.id] = replica
