@@ -122,9 +122,7 @@ extension WorkflowStep: Decodable {
     /// Reads the fields that steps and links share.
     init(name: String, _ action: Action, _ fields: FieldReader) throws {
         let when = try fields.template("when")
-        if let when, !when.source.contains("{{"), !when.source.contains("{%") {
-            fields.warn("when", "has no {{ }}, so it is text and not a condition")
-        }
+        if let when { fields.check(condition: when) }
         let onError: OnError =
             switch try fields.optional("on_error", as: String.self) {
             case nil, "fail", "stop": .stop
@@ -138,7 +136,10 @@ extension WorkflowStep: Decodable {
 
     private static func action(_ type: String, of name: String, _ fields: FieldReader) throws -> Action {
         if type == "agent" { return .agent(try AgentCall(fields, input: "")) }
-        if try fields.timeout() != nil { fields.warn("timeout_seconds", "is ignored in a step that calls no agent") }
+        if try fields.timeout() != nil {
+            let hint = ["wait", "approval"].contains(type) ? "move it into \(type)" : "remove it"
+            fields.refuse("timeout_seconds", "has no effect in a step that calls no agent", hint: hint)
+        }
         switch type {
         case "tool": return .tool(try fields.agentName("tool"), arguments: try self.arguments(fields))
         case "switch":
@@ -193,12 +194,21 @@ extension WorkflowStep.Case: Decodable {
         self.target = try fields.required("goto")
         let isDefault = try fields.optional("default") ?? false
         self.when = isDefault ? nil : try fields.required("when", as: FlowExpression.Text.self).expression
+        if let when = self.when { fields.check(condition: when) }
     }
 }
 
 extension FieldReader {
     fileprivate func template(_ key: String) throws -> FlowExpression? {
         try self.optional(key, as: FlowExpression.Text.self)?.expression
+    }
+
+    /// A comparison without braces is a constant text, which never holds.
+    fileprivate func check(condition: FlowExpression) {
+        let source = condition.source.lowercased()
+        let isConstant = ["true", "false", "yes", "no", "1", "0"].contains(source)
+        guard !isConstant, !source.contains("{{"), !source.contains("{%") else { return }
+        self.refuse("when", "has no {{ }}, so it is text and never holds", hint: "write the condition as {{ ... }}")
     }
 
     fileprivate func timeout() throws -> Duration? {

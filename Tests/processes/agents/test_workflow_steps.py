@@ -56,11 +56,21 @@ class WorkflowSteps(AgentCase):
                 self.assertEqual(self.steps_of(name), case["recorded"])
 
     def test_ignored_fields_get_a_warning(self) -> None:
-        steps = [{"name": "hold", "wait": {"resume_key": "order"}, "timeout_seconds": 5}]
+        steps = [{"name": "hold", "wait": {"resume_key": "order"}}]
         result = self.node.command("apply", "-f", "-", input=document("Workflow", "keyed", steps=steps))
         self.assertEqual(result.returncode, 0, result.stderr)
         self.assertIn("wait.resume_key is not supported, and is ignored", result.stderr)
-        self.assertIn("timeout_seconds is ignored in a step that calls no agent", result.stderr)
+
+    def test_a_condition_or_a_timeout_without_an_effect_is_refused(self) -> None:
+        for step, cause in [
+            ({"approval": {}, "when": "trigger.amount > 100"}, "has no {{ }}"),
+            ({"switch": [{"when": "trigger.amount > 100", "goto": "end"}]}, "has no {{ }}"),
+            ({"wait": {}, "timeout_seconds": 5}, "move it into wait"),
+        ]:
+            with self.subTest(step):
+                steps = [{"name": "first", **step}, {"name": "end", "agent": "x"}]
+                result = self.node.command("apply", "-f", "-", input=document("Workflow", "idle", steps=steps))
+                self.refuse(result, 2, cause)
 
     def test_a_workflow_is_drawn_from_its_steps(self) -> None:
         steps = [{"name": "a", "agent": "x"}, {"name": "b", "approval": {"on_reject": "a"}}]
