@@ -70,7 +70,7 @@ struct Meshnode: AsyncParsableCommand {
             try self.checkArguments()
             var command = try await self.asyncParseAsRoot()
             if let command = command as? any DataDirectoryCommand {
-                command.directory.warnIfOverriding(command.client.dataDirectory)
+                try command.directory.check(beside: command.client.dataDirectory)
             }
             if var command = command as? any AsyncParsableCommand {
                 try await command.run()

@@ -44,10 +44,10 @@ struct DataDirectoryOptions: ParsableArguments {
     @Option(name: .customLong("data"), help: ArgumentHelp("The same as --data-dir.", valueName: "DIR"))
     var dataDirectory: String?
 
-    /// `--data` wins over `--data-dir` in either order.
-    func warnIfOverriding(_ other: String?) {
-        guard let used = self.dataDirectory, let other, other != used else { return }
-        warn(printable("--data-dir \(other) is not used, because --data names \(used); give only one of them"))
+    /// Refuses a `--data-dir` that names another directory.
+    func check(beside other: String?) throws {
+        guard let own = self.dataDirectory, let other, other != own else { return }
+        throw CommandFailure("--data names \(own), and --data-dir \(other)", hint: "give only one of them", status: .usage)
     }
 }
 

@@ -22,13 +22,13 @@ struct DataOptions: ParsableArguments {
 
     var named: String? { self.directory.dataDirectory ?? self.dataDirectory }
 
-    func path() -> String {
-        self.directory.warnIfOverriding(self.dataDirectory)
+    func path() throws -> String {
+        try self.directory.check(beside: self.dataDirectory)
         return dataDirectoryPath(named: self.named)
     }
 
     func inspect<Result>(_ body: (DataInspection) throws -> Result) throws -> Result {
-        let path = self.path()
+        let path = try self.path()
         let directory = try DataDirectory(existing: path)
         guard directory.hasDatabase else {
             throw CommandFailure(

@@ -43,7 +43,7 @@ struct TokenCommand: ParsableCommand {
     }
 
     private func tokenOfDirectory() throws -> String {
-        let path = self.data.path()
+        let path = try self.data.path()
         guard let token = try DataDirectory(existing: path).meshToken() else {
             throw CommandFailure(
                 "there is no mesh in \(path)", hint: "create or join one with 'meshnode start'", status: .notFound)

@@ -145,17 +145,13 @@ class Clients(PartitionCase):
         processed = alpha.command("call", "/meshnode/counter/a", "--data", '"no"')
         self.assertEqual(processed.returncode, 1, processed.stderr)
         self.refuse(self.mesh.command("call", "/a", environment={"MESHNODE_DATA": "/nonexistent"}), 3, "no node answers")
-        # The last --data is the body. A data directory before it is refused only if it would have changed the mesh.
+        # A second body or a second data directory is refused, and nothing is sent.
         counter, add = ("call", "/meshnode/counter/twice"), ("--data", '{"add":1}')
-        nowhere, here = {"MESHNODE_DATA": str(self.mesh.folder / "none")}, {"MESHNODE_DATA": str(alpha.data)}
-        self.refuse(self.mesh.command(*counter, "--data", alpha.data, *add, environment=nowhere), 2, "--data-dir")
-        self.refuse(self.mesh.command(*counter, *add, "--data", alpha.data, environment=here), 2, "the last --data")
-        for value, earlier in enumerate(['{"add":5}', nodes[1].data], 1):
-            result = self.succeed(self.mesh.command(*counter, "--data", earlier, *add, environment=here))
-            self.assertEqual(json.loads(result.stdout), {"value": value})
-            self.assertIn("only the last --data", result.stderr)
-        both = self.mesh.command("members", "--data", alpha.data, "--data-dir", nowhere["MESHNODE_DATA"])
-        self.assertIn("is not used", self.succeed(both).stderr)
+        here = {"MESHNODE_DATA": str(alpha.data)}
+        for other in '{"add":5}', nodes[1].data:
+            self.refuse(self.mesh.command(*counter, "--data", other, *add, environment=here), 2, "--data-dir")
+        self.assertEqual(json.loads(self.succeed(alpha.command(*counter, *add)).stdout), {"value": 1})
+        self.refuse(self.mesh.command("members", "--data", alpha.data, "--data-dir", nodes[1].data), 2, "only one")
         # Without a quorum nothing is promised, and what is said of it holds when the others are back.
         for node in nodes[1:]:
             node.kill()
