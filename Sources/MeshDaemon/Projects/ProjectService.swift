@@ -119,6 +119,8 @@ struct ProjectService: ProjectControl {
             let earlier = try? await self.installer.variables(of: project.release(version.name))
         {
             change.reverted = Set(current.keys).union(earlier.keys).filter { current[$0] != earlier[$0] }.sorted()
+            let secrets = try await self.store.plan(of: project.release(version.name)).source.secrets(among: earlier)
+            change.secrets = secrets.keys.sorted()
         }
         return change
     }

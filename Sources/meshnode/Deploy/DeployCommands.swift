@@ -86,11 +86,18 @@ struct RollbackCommand: DataDirectoryCommand {
     )
     var target: String?
     @Flag(help: "Also if that version cannot read the stored states of an actor.") var force = false
+    @Flag(help: "Also if that brings back secrets that have been replaced or removed since.") var oldSecrets = false
 
     func run() async throws {
         var client = try ProjectClient(of: self.project, for: self)
         var change: ProjectSwitch = try await client.post("rollback", ["version": self.target].compactMapValues(\.self))
         if self.force { change.isForced = true }
+        let revived = Set(change.reverted ?? []).intersection(change.secrets ?? []).sorted()
+        guard revived.isEmpty || self.oldSecrets else {
+            throw CommandFailure(
+                "version \(change.version) would bring back the earlier values of \(revived.joined(separator: ", "))",
+                hint: "to keep the current secrets, deploy the earlier code again; otherwise add --old-secrets")
+        }
         client.say("Rolling \(self.project) back to version \(change.version)")
         if let names = change.reverted, !names.isEmpty {
             client.say("  These variables return to what that version had: \(names.joined(separator: ", ")).")

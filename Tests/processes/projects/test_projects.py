@@ -83,7 +83,8 @@ class Projects(ProjectCase):
         self.deploy({".env": "SIZE=7\nPASSWORD=jade-2210\nADDED=1"}, *flags)
         self.deploy({"shop.py": shop("b")})
         self.assertNotIn("variables", self.succeed(self.node.command("rollback", "shop")).stderr)
-        said = self.succeed(self.node.command("rollback", "shop")).stderr
+        self.refuse(self.node.command("rollback", "shop"), 1, "the earlier values of PASSWORD")
+        said = self.succeed(self.node.command("rollback", "shop", "--old-secrets")).stderr
         self.assertIn("return to what that version had: ADDED, GONE, PASSWORD.", said)
         self.assertNotRegex(said, "opal|jade")
 

@@ -3892,7 +3892,7 @@ components:
         force: {type: boolean, description: The client sets it to roll back to code that cannot read the stored states of an actor.}
         needs_code: {type: boolean, description: The archive must be stored before the switch.}
         variables: {type: array, items: {type: string}, description: The names of a deploy's variables.}
-        secrets: {type: array, items: {type: string}, description: The names of those that are redacted.}
+        secrets: {type: array, items: {type: string}, description: The names of the version's variables that are redacted.}
         reverted: {type: array, items: {type: string}, description: 'The names of the variables that a rollback changes, adds or removes.'}
     Versions:
       type: object
