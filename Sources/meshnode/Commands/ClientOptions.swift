@@ -47,7 +47,8 @@ struct DataDirectoryOptions: ParsableArguments {
     /// Refuses a `--data-dir` that names another directory.
     func check(beside other: String?) throws {
         guard let own = self.dataDirectory, let other, other != own else { return }
-        throw CommandFailure("--data names \(own), and --data-dir \(other)", hint: "give only one of them", status: .usage)
+        throw CommandFailure(
+            "--data names \(own), and --data-dir \(other)", hint: "give only one of them", status: .usage)
     }
 }
 

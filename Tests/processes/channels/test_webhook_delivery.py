@@ -7,7 +7,7 @@ import time
 
 from access_support import AccessCase
 from agent_support import NUMBERS
-from scripted import echo
+from scripted import Status, echo
 from support import Mesh, wait_until
 from workspace_support import WORKSPACE, of_run, tar
 
@@ -120,7 +120,8 @@ class Delivery(AccessCase):
         messages = ("351", "first"), ("351", "second"), ("352", "other")
         self.write(agent, *messages, status=429)
         api.wait_requests(2)
-        self.apply_flow(agent, self.whatsapp(api, rate_limit={"max_calls": 2, "window": 600}))
+        raised = self.whatsapp(api, rate_limit={"max_calls": 2, "window": 600})
+        self.apply_as(None, "Flow", agent, {"flow": [], "channels": [raised]})
         for run in self.write(agent, *messages)["runs"]:
             self.wait_run(run)
         self.assertEqual(sorted(each.body["text"]["body"] for each in api.requests), ["first", "other", "second"])
@@ -131,7 +132,9 @@ class Delivery(AccessCase):
         [run] = self.write(agent, ("351", "hi"))["runs"]
         code = self.wait_run(run, "failed")["error"]["code"]
         [notice] = api.requests
-        self.assertEqual(notice.body["text"]["body"], f"There is no answer, because the run {run[:12]} has failed with {code}.")
+        self.assertEqual(
+            notice.body["text"]["body"], f"There is no answer, because the run {run[:12]} has failed with {code}."
+        )
 
     def test_the_input_is_a_template(self):
         agent = self.flow(channel(input="{{ event.title }}\n{{ event.body or '' }}", labels={"t": "{{ event.title }}"}))

@@ -65,7 +65,9 @@ package struct VariableExpansion {
     }
 
     private static func lack(of name: String) -> (cause: String, fix: String) {
-        if Secrets.meshVariables.contains(name) { return ("${\(name)}, which is a secret of the mesh", "use an API key") }
+        if Secrets.meshVariables.contains(name) {
+            return ("${\(name)}, which is a secret of the mesh", "use an API key")
+        }
         return (
             "${\(name)}, which is not set on this node",
             "provide it to the daemon, give it a default with ${\(name):-}, or write $${\(name)} for the text"

@@ -141,7 +141,8 @@ struct LlamaBinder: Sendable {
         let tools = self.tools(binding)
         let program = tools.server.command[0]
         guard let listed = try await tools.devices() else {
-            throw ReplicaFailure("\(program) does not know --list-devices, so it cannot be bound to a GPU; update llama.cpp")
+            throw ReplicaFailure(
+                "\(program) does not know --list-devices, so it cannot be bound to a GPU; update llama.cpp")
         }
         var match = DeviceMatch(gpus: self.claim.host.gpus, listed: listed)
         if !listed.isEmpty, match.needsAddresses(for: devices) {
