@@ -396,7 +396,7 @@ package struct Daemon: Sendable {
             metrics: metrics, limits: limits, logger: Logger(label: "http"))
     }
 
-    /// Lets the directory's format follow the mesh's version. Until that is `current`, a node can go back to 0.8.0.
+    /// Lets the directory's format follow the mesh's version. Until that is `current`, a node can go back to 0.7.0.
     private func raiseFormat() async throws {
         // A disk that is full for a moment must not end the daemon.
         func record(_ format: DataDirectory.Format) async throws {
