@@ -26,21 +26,14 @@ package enum StepMatch {
         var reason: String?
         if old.kind != start.kind || check != nil && old.name != start.name {
             reason = "step \(key) was recorded as \(Self.title(old)), and is now \(Self.title(start))"
-        } else if let prompt, let asked,
-            asked != prompt
-                && (isChanged && history.record.writer?.source != nil || old.copy != nil
-                    || Self.withoutTimes(asked) != Self.withoutTimes(prompt))
-        {
+        } else if let prompt, let asked, asked != prompt {
             reason = "step \(key) asked \(Self.quoted(asked)), and now asks \(Self.quoted(prompt))"
         } else if !Self.agree(old.digest, start.digest, isChanged: isChanged), !isAccepted || prompt != nil {
             reason = "step \(key) was recorded with a different input"
         }
         guard let reason else {
             var warning: String?
-            if let prompt, let asked, asked != prompt {
-                warning =
-                    "step \(key) asked \(Self.quoted(asked)), and a replay used its answer for a differently worded question"
-            } else if old.digest != start.digest, old.digest.map({ start.digest?.hasPrefix($0 + ".") }) != true {
+            if old.digest != start.digest, old.digest.map({ start.digest?.hasPrefix($0 + ".") }) != true {
                 // The exception is a recorded digest without a second part.
                 warning =
                     "a replay gave step \(key) a different input, and got the recorded result"
@@ -66,7 +59,7 @@ package enum StepMatch {
         return old.first == new.first && (!isChanged || old.count != new.count)
     }
 
-    /// Unchanged code may quote the clock: a word with a date, a time of day or a timestamp.
+    /// Without what a retry reads anew from the clock: a word with a date, a time of day or a timestamp.
     private static func withoutTimes(_ prompt: String) -> [Substring] {
         prompt.split(whereSeparator: \.isWhitespace).map { word in
             let shape = String(word.map { $0.isASCII && $0.isNumber ? "0" : $0 })
