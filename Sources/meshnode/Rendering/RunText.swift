@@ -66,7 +66,8 @@ struct RunText {
         for child in children.values.sorted(by: { $0.id < $1.id }) {
             fields += (child.warnings ?? []).map { ("warning", "child \(child.id.prefix(12)): \($0.message)") }
         }
-        fields += Set(run.steps.flatMap { $0.warnings ?? [] }).sorted().map { ("warning", $0) }
+        let ofSteps = Set(run.steps.flatMap { $0.warnings ?? [] }).subtracting((run.warnings ?? []).map(\.message))
+        fields += ofSteps.sorted().map { ("warning", $0) }
         fields += NetworkText.fields(of: run, children: children)
         let files = run.files?.map { "\($0.name) (\($0.mediaType), \(Human.bytes($0.size)))" }
         let moreFiles = files.flatMap { files in

@@ -211,6 +211,9 @@ extension Guardrails {
             var reason = rule.objection(to: found)
             if reason != nil, rule.action != .warn { verdict.isOffTopic = true }
             if rule.action == .redact && reason == nil || rule.action != .warn && !blocks {
+                if measures, texts.contains(where: { rule.length.cuts($0.text) }) {
+                    await Self.warn(ofCut: subject, in: run)
+                }
                 let finding = try reason ?? Self.finding(of: detectors, in: texts)
                 if let finding { try await rule.noteRedaction("\(subject) \(finding)", key: key, in: run) }
                 continue

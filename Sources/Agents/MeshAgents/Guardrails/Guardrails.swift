@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshDocuments
+internal import MeshEngine
 internal import MeshJournal
 internal import MeshRuns
 internal import Synchronization
@@ -115,11 +116,19 @@ struct Guardrails: Sendable {
         }
         for (rule, reason, key) in redactions { try await rule.noteRedaction(reason, key: key, in: run) }
         let limit = Self.limit(of: rules.filter { $0.action == .redact })
+        var hasCut = false
         let result = try value.mapTexts {
             var limit = limit
-            return limit.take(try Self.redact($0.text, redacting, label: $0.label), isLast: true)
+            let text = limit.take(try Self.redact($0.text, redacting, label: $0.label), isLast: true)
+            hasCut = hasCut || limit.hasCut
+            return text
         }
+        if hasCut { await Self.warn(ofCut: "the \(side)", in: run) }
         return (result, redacting)
+    }
+
+    static func warn(ofCut subject: String, in run: RunContext) async {
+        await (try? SessionRun(of: run))?.warn("a guardrail has cut \(subject) at its limit")
     }
 
     private static func offTopic(_ text: String, found: [String], _ rule: Guardrail) throws -> String? {

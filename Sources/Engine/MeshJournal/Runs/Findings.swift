@@ -1,3 +1,4 @@
+internal import MeshAPI
 package import MeshRuns
 
 /// What a step has found besides its result. A stored format, like `JournalEntry`.
@@ -31,6 +32,14 @@ package struct Findings: Codable, Sendable {
 }
 
 extension StepEnd {
+    /// With that of a guardrail whose action is `warn`, which is recorded as its step's error.
+    var allWarnings: [String] {
+        guard let error = self.error, error.has(.guardrailWarning) else { return self.warnings ?? [] }
+        return (self.warnings ?? []) + [error.message]
+    }
+
+    var hasWarnings: Bool { !self.allWarnings.isEmpty }
+
     /// With what the child of this step has found.
     package func inheriting(_ findings: Findings?) -> StepEnd {
         var end = self
@@ -65,8 +74,22 @@ extension RunHistory {
         return answers.max { $0.index < $1.index }?.end?.isTruncated == true
     }
 
+    /// The run's own, and then those of its steps. A text that several steps have names the first of them.
+    private var warnings: [RunWarning]? {
+        var warnings = self.record.warnings
+        guard self.concealment != .values else { return warnings }
+        for step in self.steps.values.filter({ $0.end?.hasWarnings == true }).sorted(by: { $0.index < $1.index }) {
+            // A step may repeat one of the run's with more detail.
+            for text in step.end?.allWarnings ?? []
+            where warnings?.contains(where: { text.hasPrefix($0.message) }) != true {
+                RunWarning(at: step.start.key, text).add(to: &warnings)
+            }
+        }
+        return warnings
+    }
+
     func addFindings(to view: inout RunView) {
-        view.warnings = self.record.warnings
+        view.warnings = self.warnings
         if self.end != nil, let counts = self.record.unreceived {
             (view.unreceivedSignals, view.warnings) = (counts, (view.warnings ?? []) + [RunWarning(unreceived: counts)])
         }

@@ -39,6 +39,7 @@ package struct RunSummary: Codable, Sendable {
     var moves: [Move]?
     /// A part of the journal is not enough to show its steps: they have guardrails or network writes, or have moved too often.
     var needsWholeJournal: Bool?
+    /// A step has findings or warnings, which every page of the run shows.
     package var hasFindings: Bool?
     @Boxed package var end: End? = nil
 
@@ -76,6 +77,7 @@ package struct RunSummary: Codable, Sendable {
             self.children = self.children ?? ChildCounts()
             self.children?.countStart()
         case .ended(let end):
+            if end.hasWarnings { self.hasFindings = true }
             guard let findings = end.findings else { return }
             self.hasFindings = true
             self.bytes += (findings.attachments?.files ?? []).reduce(0) { $0 + $1.size }
