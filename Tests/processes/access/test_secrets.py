@@ -58,7 +58,9 @@ async def careless(how: str, ctx: Context) -> str:
         raise ValueError({KEY!r})
     if how == "ask":
         await ctx.ask("Use " + {KEY!r} + "?")
-    return await ctx.step("read", lambda: {KEY!r})
+    if how == "step":
+        await ctx.step("read", lambda: {KEY!r})
+    return {KEY!r}
 """
 
 
@@ -244,6 +246,7 @@ class Secrets(AgentCase):
             run = self.ask("careless", how, status=status)
             shown = json.dumps(run)
             self.assertEqual(("[redacted]" in shown, KEY in shown), (True, False), shown)
+        self.assertNotIn(KEY, json.dumps(self.ask("careless", "step", status="failed")))
 
     def test_an_actor_chooses_its_variables_and_its_reply_and_log_are_redacted(self) -> None:
         text = actor_yaml("shows", [sys.executable, "-Sc", ACTOR], exec_fields=", inherit: [OTHER_MODEL_KEY]")

@@ -182,9 +182,10 @@ class Links(Bank, EvalCase):
         model = self.model(["hi"])
         self.request("PUT", "/v1/secrets/model", {"value": API_KEY, "hosts": [model.url.removeprefix("http://")]})
         self.ask(self.agent(model, primary={"api_key": "${secret:model}"}))
-        run = self.ask("act", [self.step("text", length=2, part=API_KEY + " ")])
+        run = self.ask("act", [self.step("text", length=2, part=API_KEY + " ")], "failed")
         [step] = self.get(f"/v1/runs/{run['id']}/steps")["steps"]
-        self.assertEqual((step["input"]["args"]["part"], run["output"]), ("[redacted] ", "[redacted] " * 2))
+        self.assertEqual((step["input"]["args"]["part"], run["error"]["code"]), ("[redacted] ", "invalid_output"))
+        self.assertIn("the actor's reply contains a secret", run["error"]["message"])
 
     def test_a_reply_for_a_deleted_run_does_not_reach_the_next_run_with_its_id(self) -> None:
         def begin(amount: int) -> str:

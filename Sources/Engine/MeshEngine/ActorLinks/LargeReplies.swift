@@ -43,7 +43,7 @@ struct LargeReplies: SharedHandler {
         let ticket = try JSON.decode(ActorMessage.Ticket.self, from: callback.call)
         let run = turn.runID
         guard let record = try await actors.record(of: run), record.open != nil else { return }
-        let end = try await actors.storing(StepEnd(of: callback.outcome, at: ticket.step, hiding: record.redactor))
+        let end = try await actors.storing(StepEnd(of: callback.outcome, at: ticket.step, in: record))
         turn.tell(SystemPath.run(run), RunActor.Command.actorAnswered(ticket, end))
     }
 }

@@ -419,7 +419,7 @@ extension Attempt {
             let ofTeam = self.teamsRedactor(forStepOfKind: kind)
             let shown = ofTeam.redact(redactor.redact(result))
             if !redactor.isEmpty || !ofTeam.isEmpty, shown != result {
-                StepActivity.current?.warn("a secret in the result is recorded as [redacted], which a replay will get")
+                StepActivity.current?.warn("a secret in the result is recorded as [redacted]")
             }
             end.result = result == .null ? nil : RawJSON(shown)
             end.findings = self.findings.withLock { $0.end(step.key, returning: returned.files.findings) }

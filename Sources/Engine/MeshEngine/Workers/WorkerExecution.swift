@@ -389,9 +389,9 @@ package final class WorkerExecution: Sendable {
                     _ = step.idempotencyKey
                 }
                 step.files.withLock { $0 = end.files }
-                if self.order != nil { step.changes.withLock { $0 = end.changes } }
                 self.note(end, ofStepSince: began)
                 outcome = StepEnd(key: key, error: end.error.map { AgentError(wrapping: self.error($0)) })
+                try self.keepChanges(refusingSecretsIn: end, of: start, in: step, servesModel: frame.serves != nil)
                 if let error = outcome?.error { throw error }
                 return end.value ?? .null
             }

@@ -40,8 +40,14 @@ package struct ActorMessage: Codable, Sendable {
 }
 
 extension StepEnd {
+    package init(of outcome: Outcome, at key: String, in run: RunRecord) {
+        self.init(of: outcome, at: key, hiding: run.redactor, isForCode: run.open?.needsWorker == true)
+    }
+
     /// The end of an actor's call. A reply that is not JSON counts as text.
-    package init(of outcome: Outcome, at key: String, hiding secrets: Redactor) {
+    ///
+    /// - Parameter isForCode: a function gets the reply, and would take `[redacted]` for the value.
+    package init(of outcome: Outcome, at key: String, hiding secrets: Redactor, isForCode: Bool = false) {
         self.init(key: key)
         switch outcome {
         case .reply(let body):
@@ -53,7 +59,12 @@ extension StepEnd {
                         .tooLarge, "the actor's reply is nested more than \(AgentLimits.valueDepthMax) levels deep"
                     ).withUnknownOutcome().warningOfEffect
             } else if value != .null {
-                self.result = RawJSON(secrets.redact(value))
+                let shown = secrets.redact(value)
+                if isForCode, !secrets.isEmpty, shown != value {
+                    self.error = AgentError.secret(in: "the actor's reply").withUnknownOutcome().warningOfEffect
+                } else {
+                    self.result = RawJSON(shown)
+                }
             }
         case .failed(let error): self.error = secrets.redact(AgentError(wrapping: AgentError(ofMessage: error)))
         }

@@ -38,7 +38,7 @@ extension RunMachine {
     mutating func receive(_ outcome: Outcome, for ticket: ActorMessage.Ticket) {
         guard self.awaits(ticket) else { return }
         guard case .reply(let body) = outcome, body.count > AgentLimits.inlineBytesMax else {
-            return self.endWait(StepEnd(of: outcome, at: ticket.step, hiding: self.record.redactor))
+            return self.endWait(StepEnd(of: outcome, at: ticket.step, in: self.record))
         }
         guard body.count <= Self.replyBytesMax else {
             let error = AgentError(
