@@ -47,7 +47,7 @@ class SmallContext(AgentCase):
     def converse(self, name, **fields):
         """The number of requests that the server has refused."""
         primary = {**dataclasses.asdict(self.server), "parameters": {"temperature": 0, "max_tokens": 80}, **fields}
-        spec = {"model": {"primary": primary}}
+        spec = {"model": {"primary": primary}, "partial_answers": True}
         document = {"apiVersion": "meshnode/v1", "kind": "Agent", "metadata": {"name": name}, "spec": spec}
         apply(self.nodes, name, json.dumps(document))
         texts = ["My name is Marta, and I am allergic to peanuts.", *map(report, range(1, TURNS))]

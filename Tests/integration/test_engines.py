@@ -64,7 +64,7 @@ class OllamaContext(ServingCase):
         for node, provider, fields in servers:
             primary = {"provider": provider, "model": "plain", "max_tokens": 4, **fields}
             agent = {"apiVersion": "meshnode/v1", "kind": "Agent", "metadata": {"name": provider}}
-            document = json.dumps({**agent, "spec": {"model": {"primary": primary}}})
+            document = json.dumps({**agent, "spec": {"model": {"primary": primary}, "partial_answers": True}})
             self.succeed(node.command("apply", "-f", "-", input=document))
             self.refuse(node.command("run", provider, "river stone " * 300), 1, "exceeds the model's context")
             self.assertTrue(self.succeed(node.command("run", provider, "One, two,")).stdout.strip())

@@ -300,7 +300,7 @@ class Served(ServingCase):
         )
         primary = {"provider": "onnx", "model": "small", "max_tokens": 16, "temperature": 0}
         agent = {"apiVersion": "meshnode/v1", "kind": "Agent", "metadata": {"name": "guide"}}
-        document = json.dumps({**agent, "spec": {"model": {"primary": primary}}})
+        document = json.dumps({**agent, "spec": {"model": {"primary": primary}, "partial_answers": True}})
         self.succeed(self.node.command("apply", "-f", "-", input=document))
         self.assertIn("Paris", self.succeed(self.node.command("run", "guide", QUESTION)).stdout)
         self.refuse(self.node.command("run", "guide", "river stone " * 300), 1, "exceeds the model's context")

@@ -101,7 +101,7 @@ class RealOllama(AgentCase):
         model, question = self.model(relay), "Where is my green bicycle?"
         primary = {**dataclasses.asdict(server), "endpoint": model.url, "max_tokens": 8}
         primary["parameters"] = {"num_ctx": 2048, "num_thread": 1}
-        agent = self.agent(model, primary=primary, tools=[webhook_tool(self.webhook([result]))])
+        agent = self.agent(model, primary=primary, tools=[webhook_tool(self.webhook([result]))], partial_answers=True)
         run = list(self.events(self.start(agent, question)))[-1].data
         self.assertEqual(run["status"], "completed", run)
         self.assertRegex(model.requests[-1].contents("tool")[0], r"recall.* the offset \d+")

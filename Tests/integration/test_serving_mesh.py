@@ -64,7 +64,8 @@ class ThreeNodes(ServingCase):
         self.deploy("small", **engine, source=str(real_model.model_file(real_model.SMALL)))
         primary = {"provider": "mesh", "model": "small", "parameters": {"temperature": 0, "max_tokens": 16}}
         agent = {"apiVersion": "meshnode/v1", "kind": "Agent", "metadata": {"name": "guide"}}
-        agent_client.apply([self.node], "guide", json.dumps({**agent, "spec": {"model": {"primary": primary}}}))
+        spec = {"model": {"primary": primary}, "partial_answers": True}
+        agent_client.apply([self.node], "guide", json.dumps({**agent, "spec": spec}))
         self.assertIn("Paris", self.succeed(self.node.command("run", "guide", "What is the capital of France?")).stdout)
         self.assert_answers_and_survives_its_node("small")
 

@@ -155,7 +155,9 @@ class UpgradeActors(DeployedUpgradeCase):
         engine = {"engine": "llama.cpp", "program": program, "args": ["--threads", "1", "--ctx-size", "1024"]}
         model = {**engine, "source": str(real_model.model_file(real_model.SMALL)), "replicas": {"min": 2}}
         self.succeed(self.node.command("apply", "-f", "-", input=json.dumps(document("Model", "small", model))))
-        primary = {"provider": "mesh", "model": "small", "parameters": {"temperature": 0, "max_tokens": 12}}
+        # The answer must be whole, since the previous release has no `partial_answers`.
+        parameters = {"temperature": 0, "max_tokens": 24, "stop": ["."]}
+        primary = {"provider": "mesh", "model": "small", "parameters": parameters}
         agent_client.apply(self.nodes, "guide", json.dumps(document("Agent", "guide", {"model": {"primary": primary}})))
         self.wait_for_replicas()
 

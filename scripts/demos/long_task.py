@@ -121,6 +121,7 @@ def definition(server: real_model.Server, api_key_env: str | None) -> str:
     if not api_key_env:
         # A small local model keeps to the facts best without sampling, and may not stop by itself.
         fields["parameters"] = {"temperature": 0, "max_tokens": 80}
+        text = text.replace("\nspec:\n", "\nspec:\n  partial_answers: true\n", 1)
     lines = "".join(f"      {name}: {json.dumps(value)}\n" for name, value in fields.items())
     return re.sub(r" +provider: .*\n +endpoint: .*\n +model: .*\n", lambda _: lines, text, count=1)
 

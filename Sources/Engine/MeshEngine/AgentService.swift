@@ -223,6 +223,7 @@ public struct AgentService: Sendable {
         if agent.undoesOnFailure, !self.settings.isEphemeral { request.undo = .onFailure }
         request.tags = try self.permissions.completing(request.tags, of: start, for: agent)
         if start.failsFast { request.failFast() }
+        request.limitRetentionIfUnstored()
         if let session {
             // A team's draft may have a name that its namespace does not have yet.
             if start.draft == nil { try self.permissions.checkMayUse(name) }

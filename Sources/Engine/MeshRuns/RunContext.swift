@@ -84,11 +84,12 @@ public final class RunContext: Sendable {
     @_disfavoredOverload
     package func call(
         _ agent: String, _ input: JSONValue, variables: [String: JSONValue] = [:], session: String? = nil,
-        timeout: Duration? = nil, isTimeoutDefault: Bool = false, budget: Budget? = nil, key: String? = nil
+        timeout: Duration? = nil, isTimeoutDefault: Bool = false, budget: Budget? = nil, key: String? = nil,
+        isForModel: Bool = false
     ) async throws -> JSONValue {
         let child = ChildCall(
             agent: agent, input: input, variables: variables, session: session, timeout: timeout, budget: budget,
-            isTimeoutDefault: isTimeoutDefault)
+            isForModel: isForModel, isTimeoutDefault: isTimeoutDefault)
         return try await self.host.call(child, as: self.start("agent", name: agent, key: key, input: input))
     }
 
@@ -106,7 +107,7 @@ public final class RunContext: Sendable {
         approvers: Approvers? = nil,
         approving tool: String? = nil, key: String? = nil
     ) async throws -> Answer {
-        // The prompt has no digest: it may quote the time, or a release may reword it.
+        // The prompt has no digest, since a release may reword it. A worker's replay compares its text instead.
         var step = self.start("question", key: key, input: schema)
         step.approvedTool = tool
         let stored = Question.schema(schema, accepting: accepted)

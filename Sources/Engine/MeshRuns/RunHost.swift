@@ -94,6 +94,8 @@ package struct ChildCall: Sendable {
     package var session: String?
     package var timeout: Duration?
     package var budget: Budget?
+    /// A model gets the output, with a note if it was cut off.
+    package var isForModel = false
     /// Nobody has chosen `timeout`.
     package var isTimeoutDefault = false
 }

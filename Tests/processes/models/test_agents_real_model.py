@@ -22,7 +22,7 @@ class RealModel(AgentCase):
 
     def real_agent(self, name, **spec):
         primary = {**dataclasses.asdict(self.server), "parameters": {"temperature": 0, "max_tokens": 40}}
-        spec = {"model": {"primary": primary}, **spec}
+        spec = {"model": {"primary": primary}, "partial_answers": True, **spec}
         document = {"apiVersion": "meshnode/v1", "kind": "Agent", "metadata": {"name": name}, "spec": spec}
         apply(self.nodes, name, json.dumps(document))
         return name

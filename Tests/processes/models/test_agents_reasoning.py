@@ -45,7 +45,7 @@ class Reasoning(AgentCase):
     def test_a_closing_tag_is_reasoning_only_where_a_template_puts_it(self) -> None:
         mentions = ["It ends with</think>, always.", "It ends with\n</think> and a line.", "```\na\n</think>\n```"]
         thought, cut = ["Hm.\n</think>\n\nYes."], stream(completion({"content": "It is"}, finish="length"))
-        agent = self.agent(self.model(*([text] for text in mentions), thought, thought, cut))
+        agent = self.agent(self.model(*([text] for text in mentions), thought, thought, cut), partial_answers=True)
         self.assertEqual([self.ask(agent)["output"] for _ in mentions], mentions)
         self.assertEqual(self.ask(agent, "Write </think> on a line.")["output"], thought[0])
         run = self.ask(agent)
@@ -111,7 +111,7 @@ class Reasoning(AgentCase):
     def test_the_token_limit_marks_the_run_and_stops_a_call(self) -> None:
         model = self.model(*map(stream, [claude(None, "max_tokens"), claude("no"), claude("It is", "max_tokens")]))
         tool = self.webhook(["found"])
-        agent = self.agent(model, primary=CLAUDE, tools=[webhook_tool(tool)])
+        agent = self.agent(model, primary=CLAUDE, tools=[webhook_tool(tool)], partial_answers=True)
         run = self.ask(agent)
         self.assertEqual((tool.requests, run["steps"][1]["error"]["code"]), ([], "model_truncated"))
         self.assertEqual([each.get("truncated") for each in (run, *run["steps"])], [None, True, None, None])

@@ -334,10 +334,9 @@ class DoubtfulAnswers(ProviderCase):
         server = self.model([Call("note", {})], ["Done."])
         self.ask(self.agent(server, tools=[{"name": "note", "type": "client", "description": "Notes."}]))
         self.assertEqual(len(server.requests), 2)
-        for text, status in (("Half", "completed"), ("", "failed")):
+        for text in ("Half", ""):
             server, run = self.after(stream(completion({"content": text}, finish="length")))
-            view = self.wait_run(run, status)
-            self.assertTrue(view["truncated"] if text else view["error"]["code"] == "model_truncated")
+            self.assertEqual(self.wait_run(run, "failed")["error"]["code"], "model_truncated")
             self.assertEqual(len(server.requests), 1)
 
 

@@ -57,7 +57,8 @@ class RunFiles(MemoryCase):
     def test_a_flow_has_the_sources_of_its_children_and_the_mark_of_the_last(self) -> None:
         pipeline = self.pipeline()
         self.ingest(pipeline, "frogs.md", "green frogs")
-        cut = {"agent": self.agent(self.model(stream(completion({"content": "It is"}, finish="length"))))}
+        model = self.model(stream(completion({"content": "It is"}, finish="length")))
+        cut = {"agent": self.agent(model, partial_answers=True)}
         knowing = {"agent": self.agent(self.model(["Green."]), knowledge={"pipeline": pipeline})}
         for steps, truncated in ([knowing, cut], True), ([cut, knowing], None):
             run = self.ask(self.flow({"agent": self.flow({"steps": steps})}))

@@ -104,7 +104,7 @@ indirect enum TeamFields: Sendable {
         contract + " description timeout_seconds undo_on_failure flow steps trigger", ["channels": .each(.channel)])
 
     private static let agent = fields(
-        contract + " chain skills",
+        contract + " chain skills partial_answers",
         [
             "identity": .fields("description display_name avatar"), "prompts": .fields("system"),
             "orchestration": .fields("pattern stages role_map max_iterations max_repairs timeout_seconds"),

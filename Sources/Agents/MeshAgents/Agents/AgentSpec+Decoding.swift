@@ -88,6 +88,7 @@ extension AgentSpec: Decodable {
         }
         self.inputSchema = try spec.optional("input_schema", as: JSONSchema.Shorthand.self)?.schema
         self.outputSchema = try spec.optional("output_schema", as: JSONSchema.Shorthand.self)?.schema
+        self.allowsPartialAnswers = try spec.optional("partial_answers") ?? false
         self.concurrencyMax = try spec.integer("max_concurrency", in: 1...4_096)
         self.holdsSlot = try spec.optional("hold_slot") ?? false
         self.flowControl = try FlowControl(spec)

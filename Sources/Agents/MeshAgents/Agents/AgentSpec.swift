@@ -28,6 +28,8 @@ public struct AgentSpec: Sendable {
     public var maxIterations: Int
     /// How often the model may correct an answer that breaks `outputSchema`.
     public var maxRepairs: Int
+    /// A model's text that ends at its token limit is no error.
+    var allowsPartialAnswers = false
     /// The time limit for a whole run.
     public var timeout: Duration?
     public var tools: [ToolSpec]

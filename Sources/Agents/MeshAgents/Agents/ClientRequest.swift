@@ -49,6 +49,8 @@ package struct ClientRequest: Codable, Sendable {
     package var hasHistory: Bool?
     /// Nil if the agent cuts and summarizes as it does for a session.
     package var truncation: Truncation?
+    /// `ChatRequest.tokensMax` for the model's replies that may become the answer.
+    package var tokensMax: Int?
 
     private enum CodingKeys: String, CodingKey {
         case agent, tools, format, truncation
@@ -56,6 +58,7 @@ package struct ClientRequest: Codable, Sendable {
         case allowsParallelCalls = "parallel_calls"
         case turnCount = "turn"
         case hasHistory = "history"
+        case tokensMax = "max_tokens"
     }
 
     package init() {}
@@ -68,7 +71,7 @@ package struct ClientRequest: Codable, Sendable {
 
     /// For `RunStart`.
     package var variables: [String: JSONValue] {
-        let isPlain = self.isEmpty && self.hasHistory == nil && self.truncation == nil
+        let isPlain = self.isEmpty && self.hasHistory == nil && self.truncation == nil && self.tokensMax == nil
         return isPlain ? [:] : [Self.variable: JSONValue(encoding: self)]
     }
 

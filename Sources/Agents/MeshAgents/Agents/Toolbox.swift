@@ -176,7 +176,7 @@ struct Toolbox: Boxable, Sendable {
             let input = wrapsInput ? arguments["input"] ?? .null : arguments
             let output = try await run.call(
                 name, input, variables: run.variables, timeout: tool.timeout, isTimeoutDefault: tool.isTimeoutDefault,
-                key: key)
+                key: key, isForModel: true)
             return ToolLimits.text(of: Array(output.text.utf8)) + Self.note(onChildAt: key, in: run)
         case .actorMethod(let target):
             // A placeholder without a value fails a step, so that the run shows it.
@@ -190,7 +190,9 @@ struct Toolbox: Boxable, Sendable {
             func callChild() async throws -> String {
                 let answer = try await UninvitedNames.$ofChild.withValue(tool.parameters.undeclaredNames(in: arguments))
                 {
-                    try await run.call(name, input, variables: variables, timeout: tool.timeout, key: key).text
+                    try await run.call(
+                        name, input, variables: variables, timeout: tool.timeout, key: key, isForModel: true
+                    ).text
                 }
                 return answer + Self.note(onChildAt: key, in: run)
             }

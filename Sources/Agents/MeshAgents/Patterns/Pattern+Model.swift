@@ -28,11 +28,15 @@ extension Pattern {
             manager.mayRecall = false
         }
         if steers { manager.steering = { try await self.spec.guardrails.steering($0, key: $1, in: run) } }
+        // These two patterns learn only from a reply whether it is their answer.
+        let mayAnswer =
+            !self.isPreliminary && (streams || requiresTool || [.supervisor, .swarm].contains(self.spec.pattern))
         let recorded = try await run.step("model", name: role == "reasoner" ? nil : role) { step -> Reply in
             try await self.spec.guardrails.checkCost(of: run)
             var request = ChatRequest(messages: [], tools: tools, responseSchema: schema)
             request.role = self.spec.roleMap[role] ?? role
             request.requiresTool = requiresTool
+            if mayAnswer { request.tokensMax = self.client.tokensMax }
             let streams = streams && !self.isPreliminary
             let output = streams ? self.spec.guardrails.stream(isStructured: self.spec.outputSchema != nil) : nil
             let call = ModelStep(in: step) { event in
@@ -45,7 +49,9 @@ extension Pattern {
             let (answer, checked) = try await manager.ask(request, about: &dialog, in: call)
             var reply = checked
             let streamed = try output?.finish(in: step) ?? ""
-            // A call that was cut off is no answer, and fails in its own step.
+            if !self.spec.allowsPartialAnswers, !mayAnswer || !run.acceptsPartialAnswer {
+                try answer.requireWholeText(unless: "'partial_answers: true' in the spec of \(run.agent)")
+            }
             if answer.isTruncated, reply.calls == nil { step.progress(["truncated": true]) }
             if streamed == reply.text { reply.text = nil }
             if reply.calls != nil, self.isGuarded { reply.isGuarded = true }

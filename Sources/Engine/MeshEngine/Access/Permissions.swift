@@ -83,6 +83,10 @@ package struct Permissions: CallerService {
         tags.payer = start.payer
         tags.starter = start.starter
         if let actor = start.actor, self.service.namespaces.mesh.supports(.currentFormats) { tags.actor = actor }
+        if start.acceptsPartial || start.isUnstored, self.service.namespaces.mesh.supports(.currentFormats) {
+            tags.acceptsPartial = start.acceptsPartial ? true : nil
+            tags.isUnstored = start.isUnstored ? true : nil
+        }
         tags.namespace = self.caller.namespace ?? agent.contract.namespace
         tags.reach = definition?.team ?? self.caller.namespace
         if agent.isGuarded { tags.isGuarded = true }
@@ -225,6 +229,7 @@ extension RunRequest {
         tags.reach = self.tags?.reach
         tags.isGuarded = self.tags?.isGuarded
         tags.base = self.tags?.base
+        tags.acceptsPartial = self.tags?.acceptsPartial
         self.tags = tags == RunTags() ? nil : tags
     }
 }

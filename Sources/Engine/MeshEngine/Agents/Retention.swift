@@ -54,6 +54,7 @@ package struct Retention: Sendable {
 extension Engine {
     /// As the definitions and this node's settings have it now. A child stays as long as its parent.
     package func retention(of run: RunRecord) -> Duration {
+        guard run.tags?.isUnstored != true else { return .milliseconds(run.retention) }
         let agent = self.agent(run.agent)
         // A definition that this node cannot load may have a longer one.
         if agent == nil, self.mesh.definition(named: AgentCatalog.key(of: run.agent))?.namesRetention == true {

@@ -49,9 +49,9 @@ extension Attempt: RunHost {
                 of: child.agent, from: self.record.release == nil ? self.worker : nil,
                 in: self.service.engine)
             let variables = self.service.engine.readsNotes(child.agent) ? child.variables : plain
-            var request = try self.ownersService.request(
-                for: RunStart(agent: child.agent, input: child.input, variables: variables, session: child.session),
-                checksInput: version?.hasOwnContract != true)
+            var call = RunStart(agent: child.agent, input: child.input, variables: variables, session: child.session)
+            call.acceptsPartial = child.isForModel
+            var request = try self.ownersService.request(for: call, checksInput: version?.hasOwnContract != true)
             guard !self.service.namesTicket(session: request.session, of: child.agent) else {
                 throw MeshError(
                     .invalidArgument, "the session of the child \(child.agent) has the name of a ticket's session",
@@ -72,6 +72,7 @@ extension Attempt: RunHost {
             if self.service.engine.agent(child.agent)?.retention.runs == nil {
                 request.retention = max(request.retention, self.record.retention)
             }
+            request.limitRetentionIfUnstored()
             if self.record.undo != nil { request.undo = .onFailure }
             request.lineage = self.record.lineage(ofChildAt: start, in: self.id)
             request.attachments = self.attachments(forChildWith: child.input)
@@ -80,7 +81,7 @@ extension Attempt: RunHost {
         }
         if end.isTruncated == true {
             self.children.withLock { $0.noteTruncation(at: step.key) }
-            // A model is told with the result, and a batch's report marks the row.
+            // A model is told with the result. Others get such an answer only if the child's definition allows it.
             if self.calls.withLock({ $0.link(of: start) == nil }), self.record.rows == nil {
                 await self.warn("the answer of the child \(child.agent) was cut off at its token limit", at: step.key)
             }
@@ -207,6 +208,8 @@ extension Attempt: RunHost {
         let owner = fits ? self.service.engine.service(forOwnerOf: record) : self.ownersService
         var next = try owner.request(for: start, checksInput: false)
         next.inherit(record.tags)
+        next.tags?.acceptsPartial = record.tags?.acceptsPartial
+        next.limitRetentionIfUnstored()
         next.keepBase(of: record)
         if record.parent?.sharesWorkspace == true { next.workspace = record.workspace }
         if !fits { next.code = record.open?.claim?.code ?? record.code }

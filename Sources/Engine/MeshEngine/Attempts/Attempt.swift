@@ -273,7 +273,8 @@ package final class Attempt: Sendable {
             try output.checkSize(as: "the run's output")
             await self.warnOfUnclaimedEffects()
             let shown = Secrets.redactor.redact(output)
-            if self.record.release != nil, shown != output {
+            if shown != output {
+                guard !self.isOutputForCode else { throw AgentError.secret(in: "the output of \(self.agent)") }
                 await self.warn("a secret in the output is recorded as [redacted]")
             }
             return .success(shown)

@@ -31,6 +31,8 @@ extension RunContext {
         (self.host.node as? Attempt)?.children.withLock { $0.truncated.contains(key) } == true
     }
 
+    package var acceptsPartialAnswer: Bool { (self.host.node as? Attempt)?.acceptsPartialAnswer == true }
+
     /// The error with which an earlier attempt has refused the arguments of the tool call with this key.
     package func refusal(ofToolCall key: String) -> AgentError? {
         guard let step = (self.host.node as? Attempt)?.history.steps[key],

@@ -124,7 +124,9 @@ extension WorkerExecution {
             if streams, case .text(let text) = event { step.chunk(text) }
             if streams, case .reasoning(let text) = event { step.output.reasoning(text) }
         }
-        var reply = try await manager.ask(request, about: &transcript, in: call).reply
+        let (answer, checked) = try await manager.ask(request, about: &transcript, in: call)
+        if frame.partial != true { try answer.requireWholeText(unless: "the option 'partial' of ctx.chat") }
+        var reply = checked
         chat.transcript = transcript
         if chat.usesHistory, reply.calls != nil { reply.usesHistory = true }
         return reply

@@ -73,14 +73,30 @@ extension ModelStep.Reply {
             )
         }
         guard !reply.isTruncated || !reply.text.isEmpty || !reply.toolCalls.isEmpty else {
-            throw AgentError(
-                .modelTruncated, "\(reply.provider) model '\(reply.model)' reached its token limit before it answered",
-                hint: "raise max_tokens, or the model's context if the conversation nearly fills that")
+            throw reply.truncation("before it answered")
         }
         self.init(
             provider: reply.provider, model: reply.model,
             calls: reply.toolCalls.isEmpty ? nil : reply.toolCalls.map(\.embeddable),
             text: reply.text, reasoning: reply.reasoning)
+    }
+}
+
+extension ChatReply {
+    /// Throws if its text was cut off. A tool call that was cut off is no answer, and fails in its own step.
+    ///
+    /// - Parameter option: how the caller asks for partial answers.
+    package func requireWholeText(unless option: String) throws(AgentError) {
+        guard self.isTruncated, self.toolCalls.isEmpty else { return }
+        var error = self.truncation("in the middle of its answer")
+        error.hint += "; to take a partial answer, set \(option)"
+        throw error
+    }
+
+    fileprivate func truncation(_ moment: String) -> AgentError {
+        AgentError(
+            .modelTruncated, "\(self.provider) model '\(self.model)' reached its token limit \(moment)",
+            hint: "raise max_tokens, or the model's context if the conversation nearly fills that")
     }
 }
 

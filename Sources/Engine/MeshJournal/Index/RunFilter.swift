@@ -74,6 +74,7 @@ public struct RunFilter: Codable, Equatable, Sendable {
             return false
         }
         guard let words = self.words else { return true }
+        guard run.record.tags?.isUnstored != true else { return false }
         // A search that matched a hidden secret would tell it, one character after the other.
         let values = [
             run.record.redactor.redact(run.input), run.output ?? .null,

@@ -65,6 +65,10 @@ public struct RunStart: Sendable {
     package var sharesSessionsSettings = false
     /// The client waits, and retries by itself, so the run does not wait for a model's provider.
     package var failsFast = false
+    /// The caller is a model or a chat client that is told if the answer was cut off, so that is no error.
+    package var acceptsPartial = false
+    /// The caller has asked that nothing is kept. No search finds the run, and it expires early.
+    package var isUnstored = false
 
     public init(
         agent: String, input: JSONValue, variables: [String: JSONValue] = [:], session: String? = nil,

@@ -2,6 +2,8 @@ package import MeshCore
 
 /// What a caller says about a run besides its input. Children inherit it. A stored format, like `JournalEntry`.
 package struct RunTags: Codable, Equatable, Sendable {
+    /// The longest retention of a run that `isUnstored`, in milliseconds.
+    fileprivate static let unstoredRetentionMax: UInt64 = 86_400_000
     private static let labelsMax = 16
     private static let textBytesMax = 256
     private static let priorities = -1_000...1_000
@@ -38,6 +40,10 @@ package struct RunTags: Codable, Equatable, Sendable {
     package var base: String?
     /// The actor that has started the run or its root. The owner is then a worker's key, which stands for no caller.
     package var actor: String?
+    /// `RunStart.acceptsPartial`. Children do not inherit this.
+    package var acceptsPartial: Bool?
+    /// `RunStart.isUnstored`.
+    package var isUnstored: Bool?
 
     package init(
         labels: [String: String]? = nil, priority: Int? = nil, user: String? = nil, userTokensPerDay: Int? = nil,
@@ -69,7 +75,7 @@ package struct RunTags: Codable, Equatable, Sendable {
         case labels, priority, user, userTokensPerDay, payer, firstPayer, namespace, reach, evaluation, failsFast,
             isSuspect,
             isGuarded, guardedBy, uninvited, callers
-        case base, starter, actor
+        case base, starter, actor, acceptsPartial, isUnstored
     }
 
     /// Nil if the call has none.
@@ -118,5 +124,9 @@ extension RunRequest {
     package mutating func failFast() {
         self.tags = self.tags ?? RunTags()
         self.tags?.failsFast = true
+    }
+
+    package mutating func limitRetentionIfUnstored() {
+        if self.tags?.isUnstored == true { self.retention = min(self.retention, RunTags.unstoredRetentionMax) }
     }
 }

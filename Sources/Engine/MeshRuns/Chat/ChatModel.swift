@@ -44,6 +44,8 @@ public struct ChatRequest: Hashable, Sendable {
     public var providerKey: ProviderKey?
     /// Replace those of each model's definition.
     public var parameters: [String: JSONValue] = [:]
+    /// A caller's limit on the answer. It can lower the limit of a model's definition, and never raises it.
+    package var tokensMax: Int?
     /// The same for requests that begin alike, so that they reach the same prompt cache. Providers see it.
     public var cacheKey: String?
 

@@ -25,6 +25,8 @@ extension WorkerFrame {
         package var stream: Bool?
         package var temperature: Double?
         package var tokensMax: Int?
+        /// An answer that ends at the token limit is no error.
+        package var partial: Bool?
         package var parameters: [String: JSONValue]?
         package var digest: String?
         /// The digest with the id of each earlier run in place of this run's.
@@ -32,7 +34,7 @@ extension WorkerFrame {
 
         private enum CodingKeys: String, CodingKey {
             case model, messages, tools, schema, history, stream, temperature, parameters, digest, earlier
-            case after, recall, steer
+            case after, recall, steer, partial
             case toolsOf = "tools_of"
             case movesInBlocks = "history_blocks"
             case tokensMax = "max_tokens"

@@ -43,6 +43,7 @@ class ChatOptions(TypedDict, total=False):
     stream: bool | None
     temperature: float | None
     max_tokens: int | None
+    partial: bool
     max_turns: int
     reasoning_effort: str | None
     parameters: Mapping[str, Any] | None
@@ -70,6 +71,7 @@ class Chat:
         stream: bool | None = None,
         temperature: float | None = None,
         max_tokens: int | None = None,
+        partial: bool = False,
         max_turns: int = 10,
         reasoning_effort: str | None = None,
         parameters: Mapping[str, Any] | None = None,
@@ -140,6 +142,7 @@ class Chat:
             "stream": returns is str and not context._execution.handler.streaming if stream is None else bool(stream),
             "temperature": temperature,
             "max_tokens": max_tokens,
+            "partial": bool(partial) or None,
             "parameters": others or None,
             # The second part counts only for changed code, which may have put another call in this one's place.
             "digest": f"chat.{_json.digest((given,), {})}",

@@ -82,6 +82,7 @@ class Context(Methods):
         `tools_of` names an agent whose tools and skills it gets, with their approvals and the workspace.
         With `steer=True` and `history`, the model also gets the messages that come meanwhile with `on_busy="steer"`.
         The function does not see those, so its own checks of the input do not apply to them.
+        An answer that ends at the token limit raises `model_truncated`. With `partial=True` the chat returns it.
         Once `max_turns` replies have called tools, the chat raises `max_iterations`. The calls of that last reply do
         not execute, so the default of 10 allows nine rounds of calls and an answer.
         """

@@ -16,7 +16,7 @@ const REPAIRS_MAX = 2;
 const CUT_ARGUMENTS = "(cut off at the token limit)";
 const ROLES = ["system", "user", "assistant", "tool"];
 const OPTIONS =
-  "system tools toolsOf output history steer files stream temperature maxTokens maxTurns parameters signal";
+  "system tools toolsOf output history steer files stream temperature maxTokens partial maxTurns parameters signal";
 
 export interface ToolCall {
   id: string;
@@ -89,6 +89,8 @@ export interface ChatOptions<S extends Schema | undefined, Context> {
   stream?: boolean;
   temperature?: number;
   maxTokens?: number;
+  /** Return an answer that ends at the token limit, instead of failing with `model_truncated`. */
+  partial?: boolean;
   /**
    * Once this many replies have called tools, the chat fails with `max_iterations`. The calls of that last reply do not
    * execute, so the default of 10 allows nine rounds of calls and an answer.
@@ -162,6 +164,7 @@ export class Chat<Context extends { readonly files: readonly RunFile[] }> {
       stream: !!(options.stream ?? (!output && !execution.definition.contract.streaming)),
       temperature,
       max_tokens: count(options.maxTokens, "maxTokens"),
+      partial: options.partial ? true : undefined,
       parameters,
       // The part after the dot counts only for changed code. In a retry, concurrent chats may have swapped their keys.
       digest: `${scope.isConcurrent || scope.isWaiting ? asked : "chat"}.${asked}`,
