@@ -83,6 +83,17 @@ extension ChatCall {
         if schema != ClientRequest.anyObject { parameters.passOver(name) }
     }
 
+    /// The limit on the answer's tokens, under any of these names. Only a `kind: Agent` has a model to give it to.
+    mutating func readTokenLimit(named names: [String], _ parameters: inout Parameters) throws(MeshError) {
+        guard self.clientObstacle == nil else { return }
+        for name in names {
+            let limit = try parameters.take(name, as: "a whole number above 0") { json -> Int? in
+                json.integer.flatMap { $0 > 0 ? min($0, Int(Int32.max)) : nil }
+            }
+            if let limit { self.client.tokensMax = min(limit, self.client.tokensMax ?? limit) }
+        }
+    }
+
     /// OpenAI's two names for the end user.
     mutating func readUser(_ parameters: inout Parameters) throws(MeshError) {
         for name in ["user", "safety_identifier"] {

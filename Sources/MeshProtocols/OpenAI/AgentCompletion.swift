@@ -16,12 +16,17 @@ struct AgentCompletion: Sendable {
     private let created = Int(wallClock() / 1_000)
     private let isStreamed: Bool
     private let includesUsage: Bool
+    private let stops: StopSequences
     private let headers: HTTPFields
 
     init(_ request: RoutedRequest, model: String, agent: AgentContract, service: AgentService) async throws {
         var parameters = try Parameters(request.body, isLenient: true)
         var call = try ChatCall(request, agent: agent, service: service)
         call.start.failsFast = true
+        call.start.acceptsPartial = true
+        call.start.isUnstored = try parameters.flag("store") == false
+        try call.readTokenLimit(named: ["max_tokens", "max_completion_tokens"], &parameters)
+        self.stops = try StopSequences(parameters.take("stop"))
         _ = try parameters.take("model")
         guard try parameters.take("n") ?? 1 == 1 else {
             throw MeshError(.invalidArgument, "an agent gives one answer, so 'n' must be 1")
@@ -116,9 +121,21 @@ struct AgentCompletion: Sendable {
         answer.asksInProse = !self.call.needsStructure
         answer.isShaped = self.call.shapesModelRequest
         answer.showsReasoning = self.isStreamed
+        answer.hasTokenLimit = self.call.client.tokensMax != nil
+        answer.deletesRun = self.call.start.isUnstored
+        var stops = self.stops
         do {
             try await send(.text(""))
-            let end = try await answer.read(part, from: self.call.service, skipsAnswered: true, send: send)
+            var end = try await answer.read(part, from: self.call.service, skipsAnswered: true) { piece in
+                guard case .text(let text) = piece else { return try await send(piece) }
+                // A stream needs events also while it gets no text.
+                let taken = stops.take(text, isLast: false)
+                try await send(stops.hasStopped && taken.isEmpty ? .silence : .text(taken))
+            }
+            // The client's next message can answer a question only if it has all of it.
+            end.text =
+                end.question == nil ? stops.take(end.text, isLast: true) : stops.take("", isLast: true) + end.text
+            if stops.hasStopped { end.isTruncated = false }
             let usage = answer.usage
             return (
                 end,

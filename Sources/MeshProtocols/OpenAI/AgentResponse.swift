@@ -109,6 +109,8 @@ struct AgentResponse: Sendable {
         var outcome = Outcome()
         answer.isShaped = self.settings.isShaped
         answer.asksInProse = self.asksInProse
+        answer.hasTokenLimit = self.settings.echo["max_output_tokens"]?.integer != nil
+        answer.deletesRun = owns && self.settings.echo["store"] == false
         answer.showsReasoning = self.reasoningForm != nil
         var reasoning = self.emptyReasoning
         do {

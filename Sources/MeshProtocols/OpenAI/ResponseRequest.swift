@@ -34,6 +34,9 @@ struct ResponseRequest: Sendable {
         if agent == nil {
             try self.serve(model, &parameters)
             self.call.start.priority = try ServedCall.priority(of: request)
+        } else {
+            try self.call.readTokenLimit(named: ["max_output_tokens"], &parameters)
+            self.settings.echo["max_output_tokens"] = self.call.client.tokensMax.map(JSONValue.integer)
         }
         try self.readEcho(&parameters)
         try self.readTruncation(&parameters)
@@ -110,6 +113,8 @@ struct ResponseRequest: Sendable {
         let isBackground = try parameters.flag("background") ?? false
         let isStored = try parameters.flag("store") ?? true
         self.call.start.failsFast = !isBackground
+        self.call.start.acceptsPartial = true
+        self.call.start.isUnstored = !isStored
         if isBackground, !isStored { try parameters.refuse("store", "must be true for a background response") }
         let metadata = try parameters.take("metadata", as: "an object of strings") {
             $0.object?.values.allSatisfy { $0.string != nil } == true ? $0 : nil

@@ -37,6 +37,10 @@ struct RunAnswer {
     var isShaped = false
     /// Otherwise the reader gets no reasoning.
     var showsReasoning = false
+    /// The request limits the answer's tokens, so reaching a limit before any text is no error either.
+    var hasTokenLimit = false
+    /// The run is deleted once its answer has been read, unless a later request may need it.
+    var deletesRun = false
     /// The step whose chunks are being forwarded. Those of concurrent steps would interleave, and are skipped.
     private var current: String?
     private var forwarded: Set<String> = []
@@ -77,6 +81,13 @@ struct RunAnswer {
         }
         guard let end = self.end else { throw CancellationError() }
         if let question = end.question { await service.questions.noteShown(question) }
+        // A repeated answer to a question must find its run, or it would start another.
+        if self.deletesRun, end.question == nil, part.after == nil, !part.isRepeated,
+            end.calls.allSatisfy({ ClientRequest.runWithHistory(ofCall: $0.id) == nil })
+        {
+            // Otherwise it expires.
+            try? await service.continuations.delete(part.run)
+        }
         return end
     }
 
@@ -93,6 +104,8 @@ struct RunAnswer {
         case .step where data["ended"]?.string != nil:
             if step == self.current { self.current = nil }
             if step == ClientRequest.step { self.callsClient = true }
+            // Later requests reuse a summary only while its run exists.
+            if data["kind"]?.string == StepKind.cut.rawValue { self.deletesRun = false }
             if step == self.thinker?.step { self.thinker?.isOpen = false }
             let usage = (try? JSON.decode(Usage.self, from: JSON.encode(data["usage"] ?? .null))) ?? Usage()
             self.usage = self.usage + usage
@@ -105,6 +118,10 @@ struct RunAnswer {
         case .completed:
             self.needsCancel = false
             self.end = self.end(of: data)
+        case .failed
+        where self.hasTokenLimit && data["error"]?["code"]?.string == AgentError.Code.modelTruncated.rawValue:
+            self.needsCancel = false
+            self.end = End(text: "", isTruncated: true)
         case .failed, .canceled:
             self.needsCancel = false
             throw HTTPFailure(ended: data, isShaped: self.isShaped)

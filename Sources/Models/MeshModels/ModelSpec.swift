@@ -202,11 +202,10 @@ struct ModelCandidate: Sendable, Decodable {
             self.endpoint?.location ?? "", self.model, self.access.identity.joined(separator: "\n"), context.json)
     }
 
+    static let limitNames = ["max_tokens", "max_completion_tokens", "max_output_tokens", "num_predict"]
+
     /// The limit on the answer under any of its names, or 0.
-    var outputTokens: Int {
-        let names = ["max_tokens", "max_completion_tokens", "max_output_tokens", "num_predict"]
-        return max(0, names.compactMap { self.parameters[$0]?.integer }.max() ?? 0)
-    }
+    var outputTokens: Int { max(0, Self.limitNames.compactMap { self.parameters[$0]?.integer }.max() ?? 0) }
 
     /// Other servers may refuse `prompt_cache_key`. For a served model it selects the replica.
     var takesCacheKey: Bool { self.endpoint == nil || self.isAtOpenAI }

@@ -145,9 +145,22 @@ struct ModelCall: Sendable {
         return self.dialect.quirks.contains(.withoutEarlierReasoning) ? self.question : nil
     }
 
+    /// Those of the definition, with the caller's limit where that is lower. A budget for thinking comes on top of it.
+    private var limitedParameters: [String: JSONValue] {
+        var parameters = self.candidate.parameters
+        guard let asked = self.chat.tokensMax else { return parameters }
+        let limit = asked &+ (parameters["thinking"]?["budget_tokens"]?.integer ?? 0)
+        let named = ModelCandidate.limitNames.filter { parameters[$0]?.integer != nil }
+        for name in named.isEmpty ? ["max_tokens"] : named {
+            let own = parameters[name]?.integer ?? 0
+            parameters[name] = .integer(own > 0 ? min(own, limit) : limit)
+        }
+        return parameters
+    }
+
     /// A null removes a field from the body.
     private func parameters(warnings: inout [String]) -> [String: JSONValue] {
-        var parameters = self.candidate.parameters
+        var parameters = self.limitedParameters
         if self.dialect.quirks.contains(.otherLimitName), case .chatCompletions = self.candidate.provider.api {
             let old = parameters["max_tokens"]
             let new = parameters["max_completion_tokens"]
@@ -260,7 +273,14 @@ struct ModelCall: Sendable {
         let configured = self.candidate.parameters
         var changes: [ModelCall] = []
         let hasOwnLimit = configured["max_tokens"] != nil || configured["max_completion_tokens"] != nil
-        if !hasOwnLimit, let limit = sent.body["max_tokens"]?.integer, error.mentions("max_tokens") {
+        // A chat client does not know the model, and may ask for more than that can write.
+        let withoutLimit =
+            self.chat.tokensMax != nil
+                && (error.isContextLength || error.mentions(anyOf: ModelCandidate.limitNames + ["maxOutputTokens"]))
+            ? [changed { $0.chat.tokensMax = nil }] : []
+        if !hasOwnLimit, withoutLimit.isEmpty, let limit = sent.body["max_tokens"]?.integer,
+            error.mentions("max_tokens")
+        {
             if error.isContextLength {
                 guard configured["thinking"]?["budget_tokens"] == nil else { return [] }
                 changes.append(changed { $0.tokensLeft = min(limit, Self.tokensMin) })
@@ -268,10 +288,11 @@ struct ModelCall: Sendable {
                 changes.append(changed { $0.dialect.tokensMax = named })
             }
         }
-        guard !error.isContextLength else { return changes }
+        guard !error.isContextLength else { return changes + withoutLimit }
         for sign in Quirk.signs where error.mentions(anyOf: sign.phrases) {
             changes.append(changed { $0.dialect.quirks.insert(sign.quirk) })
         }
+        changes += withoutLimit
         let fields = sent.provider.optionalFields + (self.chat.requiresTool ? ["tool_choice"] : [])
         let optional = fields.filter { configured[$0] == nil && error.mentions($0) }
         let tuning = error.unsupported(among: Wording.tuningParameters.filter { configured[$0] != nil })
