@@ -1,5 +1,6 @@
 internal import FoundationEssentials
 package import MeshAPI
+internal import MeshRuns
 
 /// A text in which `${NAME}` and `${NAME:-DEFAULT}` were replaced by variables of the daemon, and `$${` by `${`.
 ///
