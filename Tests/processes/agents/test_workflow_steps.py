@@ -70,7 +70,7 @@ class WorkflowSteps(AgentCase):
             with self.subTest(step):
                 steps = [{"name": "first", **step}, {"name": "end", "agent": "x"}]
                 result = self.node.command("apply", "-f", "-", input=document("Workflow", "idle", steps=steps))
-                self.refuse(result, 2, cause)
+                self.refuse(result, 1, cause)
 
     def test_a_workflow_is_drawn_from_its_steps(self) -> None:
         steps = [{"name": "a", "agent": "x"}, {"name": "b", "approval": {"on_reject": "a"}}]
