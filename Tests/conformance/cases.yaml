@@ -136,11 +136,11 @@ traverse ends at the first failure:
   children: &flaky {child: {program: [{step: input, does: [refuse, return]}]}}
   expect: {status: failed, error: refused, effects: [p]}
 
-traverse tries a child again:
+traverse continues a failed child:
   lacks: {swift: traverse takes no retry policy}
   program: [{traverse: "@child", with: [p], concurrency: 1, tries: 2}]
-  children: *flaky
-  expect: {output: [[[p]]], effects: [p, p]}
+  children: {child: {program: [{step: a}, {step: input, does: [refuse, return]}]}}
+  expect: {output: [[[a, p]]], effects: [a, p, p], keys: {p: 1}}
 
 branches keep their order, and a kill repeats only the open one:
   program: [{all: [[{step: a, does: [wait, return]}], [{step: b}, {receive: go}]]}]

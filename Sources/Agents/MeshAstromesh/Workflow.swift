@@ -50,12 +50,17 @@ package struct Workflow: Sendable {
         let limit = min(FlowNode.iterationsMax, 100 * self.steps.count)
         var state = start
         var index = 0
+        let tries = FlowTry(in: run)
         for _ in 0..<limit {
             let step = self.steps[index]
             // Open runs have stored their steps under the even branches: `0/`, `2/` and so on.
             let branch = run.branch()
             _ = run.branch()
-            let outcome = try await step.outcome(given: state.json(before: step), in: branch, callTool: callTool)
+            // A jump back to a step that has failed is a further try of it.
+            let earlier = tries.part(String(index))
+            let outcome = try await step.outcome(
+                given: state.json(before: step), after: earlier, in: branch, callTool: callTool)
+            if outcome.error == nil, !outcome.isSkipped { earlier.forget() }
             try state.add(outcome, of: step)
             guard let next = self.next(after: index, outcome, &state) else {
                 _ = try await run.step("summary", key: Self.summaryKey) { [state] _ in state.summary(mode: mode) }

@@ -32,14 +32,18 @@ extension WorkflowStep {
     }
 
     /// The step's own errors are part of the outcome.
-    func outcome(given state: JSONValue, in run: RunContext, callTool: @escaping FlowInterpreter.ToolCaller)
-        async throws -> Outcome
-    {
+    ///
+    /// - Parameter earlier: what the step has done since it last succeeded.
+    func outcome(
+        given state: JSONValue, after earlier: FlowTry, in run: RunContext,
+        callTool: @escaping FlowInterpreter.ToolCaller
+    ) async throws -> Outcome {
+        if self.retry?.isFresh == true { earlier.forget() }
         let result = try await run.catching { () -> Outcome in
             guard try self.applies(to: state, in: run) else { return Outcome(isSkipped: true) }
-            let outcome = try await run.retrying(self.retry) {
+            let outcome = try await run.retrying(self.retry, within: earlier) { tried in
                 try await ChildCall.$failsFast.withValue(ChildCall.failsFast || self.onError != .stop) {
-                    try await self.perform(given: state, in: run, callTool: callTool)
+                    try await self.perform(given: state, as: tried, in: run, callTool: callTool)
                 }
             }
             _ = try Self.sizeCheck.value(["input": outcome.output])
@@ -47,7 +51,9 @@ extension WorkflowStep {
         }
         switch result {
         case .success(let outcome): return outcome
-        case .failure(let error): return Outcome(error: error.message, code: error.code)
+        case .failure(let error):
+            if self.onError != .stop { await run.warnOfFallback(for: self.name, after: error) }
+            return Outcome(error: error.message, code: error.code)
         }
     }
 
@@ -67,13 +73,13 @@ extension WorkflowStep {
         }
     }
 
-    private func perform(given state: JSONValue, in run: RunContext, callTool: @escaping FlowInterpreter.ToolCaller)
-        async throws -> Outcome
-    {
+    private func perform(
+        given state: JSONValue, as tried: FlowTry, in run: RunContext, callTool: @escaping FlowInterpreter.ToolCaller
+    ) async throws -> Outcome {
         let scope = run.scope(of: state)
         switch self.action {
         case .agent(let call):
-            return Outcome(output: try Self.answer(await call.output(for: call.input.value(scope), in: run)))
+            return Outcome(output: try Self.answer(await call.output(for: call.input.value(scope), as: tried, in: run)))
         case .tool(let name, let arguments):
             var values: [String: JSONValue] = [:]
             for (key, argument) in arguments.sorted(by: { $0.key < $1.key }) {
@@ -83,7 +89,7 @@ extension WorkflowStep {
                 }
             }
             try JSONValue.object(values).checkSize(as: "the input of \(name)")
-            return Outcome(output: try await callTool(name, .object(values), run))
+            return Outcome(output: try await tried.noteSteps { try await callTool(name, .object(values), run) })
         case .switch(let cases):
             let chosen = try cases.first { try $0.when?.holds(scope) ?? true }
             return Outcome(output: ["goto": chosen.map { JSONValue.string($0.target) } ?? .null])
@@ -94,7 +100,9 @@ extension WorkflowStep {
         case .approval(let approval): return Outcome(output: try await approval.decision(on: self.name, scope, in: run))
         case .parallel(let steps):
             let sorted = steps.sorted { $0.name < $1.name }
-            let outcomes = try await run.all(sorted) { try await $0.outcome(given: state, in: $1, callTool: callTool) }
+            let outcomes = try await run.all(sorted) {
+                try await $0.outcome(given: state, after: tried.part("step " + $0.name), in: $1, callTool: callTool)
+            }
             let parts = Dictionary(zip(sorted.map(\.name), outcomes)) { first, _ in first }
             let errors = steps.filter { $0.onError != .continue }.compactMap { parts[$0.name]?.error }
             return Outcome(
@@ -105,16 +113,23 @@ extension WorkflowStep {
 }
 
 extension WorkflowStep.AgentCall {
-    fileprivate func output(for input: JSONValue, in run: RunContext) async throws -> JSONValue {
-        func call() async throws -> JSONValue {
-            try await run.call(self.name, input, variables: run.variables, timeout: self.timeout)
+    fileprivate func output(for input: JSONValue, as tried: FlowTry, in run: RunContext) async throws -> JSONValue {
+        func call(as tried: FlowTry) async throws -> JSONValue {
+            try await tried.noteSteps {
+                try await run.call(self.name, input, variables: run.variables, timeout: self.timeout)
+            }
         }
-        guard let fallback = self.fallback else { return try await call() }
+        guard let fallback = self.fallback else { return try await call(as: tried) }
         let result = try await ChildCall.$failsFast.withValue(true) {
-            try await run.catching { try await run.retrying(fallback.retry) { try await call() } }
+            try await run.catching { try await run.retrying(fallback.retry, within: tried) { try await call(as: $0) } }
         }
-        if case .success(let output) = result { return output }
-        return try await run.call(fallback.agent, input, variables: run.variables)
+        switch result {
+        case .success(let output): return output
+        case .failure(let error):
+            let output = try await run.call(fallback.agent, input, variables: run.variables)
+            await run.warnOfFallback(for: self.name, after: error)
+            return output
+        }
     }
 }
 

@@ -85,12 +85,14 @@ public final class RunContext: Sendable {
     package func call(
         _ agent: String, _ input: JSONValue, variables: [String: JSONValue] = [:], session: String? = nil,
         timeout: Duration? = nil, isTimeoutDefault: Bool = false, budget: Budget? = nil, key: String? = nil,
-        isForModel: Bool = false
+        isForModel: Bool = false, earlierTries: [String]? = nil
     ) async throws -> JSONValue {
+        let step = self.start("agent", name: agent, key: key, input: input)
         let child = ChildCall(
             agent: agent, input: input, variables: variables, session: session, timeout: timeout, budget: budget,
-            isForModel: isForModel, isTimeoutDefault: isTimeoutDefault)
-        return try await self.host.call(child, as: self.start("agent", name: agent, key: key, input: input))
+            isForModel: isForModel, isTimeoutDefault: isTimeoutDefault,
+            earlierTries: earlierTries ?? step.earlierTries)
+        return try await self.host.call(child, as: step)
     }
 
     /// Waits for up to a year. On a mesh, the run holds no worker meanwhile.
@@ -192,8 +194,9 @@ public final class RunContext: Sendable {
     }
 
     /// - Parameter keepsSignals: a loser gives its signals back only if it has returned a value.
+    /// - Parameter isRetried: a further try may follow a failure, and must know the losers' steps also in a replay.
     package func race<Element: Sendable, Value: Sendable>(
-        _ elements: [Element], until end: RaceEnd, keepsSignals: Bool,
+        _ elements: [Element], until end: RaceEnd, keepsSignals: Bool, isRetried: Bool = false,
         _ body: @escaping @Sendable (Element, RunContext) async throws -> Value
     ) async throws -> Value {
         guard !elements.isEmpty else { throw AgentError(.invalidArgument, "a race needs at least one branch") }
@@ -204,7 +207,12 @@ public final class RunContext: Sendable {
         }
         if let winner = try await self.host.recordedResult(of: start.key)?.integer {
             if elements.indices.contains(winner) {
-                return try await self.replay(start, for: winner, of: elements, contexts, body, decides: wins).get()
+                do {
+                    return try await self.replay(start, for: winner, of: elements, contexts, body, decides: wins).get()
+                } catch let error as AgentError where isRetried && self.host.node != nil {
+                    await self.replayCanceled(elements, except: winner, contexts, body)
+                    throw error
+                }
             }
             try await self.host.replaying?
                 .stall(at: start.key, because: "branch \(winner) has won the race, and no longer exists")
@@ -247,6 +255,19 @@ public final class RunContext: Sendable {
         }
         if !hasDecided { _ = try await host.step(decision, once: false) { _ in index } }
         return results.first { $0.index == index }?.result ?? .failure(CancellationError())
+    }
+
+    /// A canceled branch gets the ends of its recorded steps, and begins no other.
+    private func replayCanceled<Element: Sendable, Value: Sendable>(
+        _ elements: [Element], except winner: Int, _ contexts: [RunContext],
+        _ body: @escaping @Sendable (Element, RunContext) async throws -> Value
+    ) async {
+        await withTaskGroup(of: Void.self) { group in
+            group.cancelAll()
+            for index in elements.indices where index != winner {
+                group.addTask { _ = try? await body(elements[index], contexts[index]) }
+            }
+        }
     }
 
     /// Tells a host that checks replays that this branch takes no further steps.
@@ -313,8 +334,10 @@ public final class RunContext: Sendable {
 
     package func start(_ kind: String, name: String? = nil, key: String? = nil, input: JSONValue? = nil) -> StepIdentity
     {
-        StepIdentity(
+        var step = StepIdentity(
             key: key ?? "\(self.scope)\(kind)#\(self.count(kind))", kind: StepKind(kind), name: name, input: input)
+        if key == nil { step.earlierTries = FlowTry.note(step.key, of: self) }
+        return step
     }
 }
 

@@ -33,6 +33,13 @@ package protocol RunHost: AnyObject, Sendable {
     func detach(_ flow: FlowNode, _ input: JSONValue, variables: [String: JSONValue], id: String) async throws -> String
     /// The number of branches in progress has changed by `count`. A function begins as one branch.
     func addBranches(_ count: Int)
+    /// Adds to the run's `warnings`.
+    func warn(_ message: String, at step: String?) async
+
+    /// False while a node of the last release may replay the run.
+    var supportsCurrentFormats: Bool { get }
+    /// The keys of those steps that may have taken effect. A host that cannot tell returns all.
+    func keysOfEffects(among keys: [String]) async throws -> Set<String>
 }
 
 extension RunHost {
@@ -40,6 +47,10 @@ extension RunHost {
 
     package var replaying: (any ReplayingHost)? { nil }
     package func addBranches(_ count: Int) {}
+    package func warn(_ message: String, at step: String?) async {}
+
+    package var supportsCurrentFormats: Bool { true }
+    package func keysOfEffects(among keys: [String]) async throws -> Set<String> { Set(keys) }
 
     package func earliest(of scopes: [String]) async -> Int { 0 }
 
@@ -69,6 +80,8 @@ package struct StepIdentity: Sendable {
     package var input: JSONValue?
     /// The tool whose call a question asks to approve.
     package var approvedTool: String?
+    /// In a flow's `retry`: the keys of the steps that its node has taken before.
+    var earlierTries: [String] = []
 
     package init(key: String, kind: StepKind, name: String?, input: JSONValue?) {
         self.key = key
@@ -98,4 +111,6 @@ package struct ChildCall: Sendable {
     package var isForModel = false
     /// Nobody has chosen `timeout`.
     package var isTimeoutDefault = false
+    /// The keys of the call's earlier tries, oldest first. It continues the latest child that they have started.
+    package var earlierTries: [String] = []
 }

@@ -81,13 +81,13 @@ import Testing
         #expect(try await Self.outcome(Self.spec("flow: \(flow)"), 1).value.json == expected)
     }
 
-    @Test("a retry repeats its flow, and a diverted flow outlives the run")
+    @Test("a retry keeps its completed calls, and a diverted flow outlives the run")
     func effects() async throws {
         let calls = Recorder<String>()
         let flow = "[{divert_to: [{sleep: 50ms}, inc, note]}, {retry: [note, bad], initial_delay_seconds: 0}]"
         try await TestMesh.with(Self.agents(calls) + [Agent(Self.spec("flow: \(flow)"))]) { service, _ in
             #expect(try await service.finish("flow", 1).error?.code == "broken")
-            try await eventually { calls.all.sorted() == ["1", "1", "1", "2"] }
+            try await eventually { calls.all.sorted() == ["1", "2"] }
         }
     }
 

@@ -156,7 +156,6 @@ class Restore(AgentCase):
         (folder / "fixed").touch()
         model = self.model(lambda request: ["done"] if request.contents("tool") else [Call("lookup", {"order": 1})])
         steps = [
-            # This call is open from before the backup until the resume, and its default timeout is 30 s.
             {"agent": "pay", "timeout": 3600},
             {"divert_to": {"agent": "pay"}},
             {"agent": self.agent(model, tools=[webhook_tool(hook)])},

@@ -275,9 +275,10 @@ class Children(WriteCase):
         self.next_run()
         self.assert_told([], "delegate", "I have sent it.")
 
-    def test_each_try_of_a_flow_lists_its_writes(self):
+    def test_each_fresh_try_of_a_flow_lists_its_writes(self):
         command = Command(self.target, "POST")
-        apply_flows(self.nodes, again={"retry": {"flow": self.writer}, "max_attempts": 2, "initial_delay_seconds": 0})
+        retry = {"retry": {"flow": self.writer}, "max_attempts": 2, "initial_delay_seconds": 0, "fresh": True}
+        apply_flows(self.nodes, again=retry)
         run = self.ask("again", rounds(command.call, self.cue(BROKEN)), "failed")
         self.assert_listed(run["id"], [command.entry(0)] * 2)
         self.assertEqual(command.arrived, [0, 0])

@@ -44,7 +44,7 @@ extension Attempt: RunHost {
         let plain = InputNote.variables(child.variables, with: .none)
         let context: JSONValue = [child.session.map(JSONValue.string) ?? .null, .object(plain)]
         let item = child.session == nil && plain.isEmpty ? nil : self.item(for: context)
-        let end = try await self.placeAndWait(start, item: item) { start in
+        let end = try await self.placeAndWait(start, item: item, earlierTries: child.earlierTries) { start in
             let version = InheritedVersion(
                 of: child.agent, from: self.record.release == nil ? self.worker : nil,
                 in: self.service.engine)

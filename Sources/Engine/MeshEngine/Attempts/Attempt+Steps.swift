@@ -238,12 +238,13 @@ extension Attempt {
     /// Like `wait`, for a step that the function asks for. A retry may find it among the steps of an earlier run.
     func placeAndWait(
         _ start: StepStart, isOnce: Bool = false, prompt: String? = nil, item: String? = nil,
-        for makeWait: (StepStart) throws -> RunActor.Wait
+        earlierTries: [String] = [], for makeWait: (StepStart) throws -> RunActor.Wait
     ) async throws -> StepEnd {
         var start = start
         let end: StepEnd
         do {
-            let placed = try await self.place(&start, isOnce: isOnce, prompt: prompt, item: item)
+            var placed = try await self.place(&start, isOnce: isOnce, prompt: prompt, item: item)
+            if placed == nil { placed = try await self.link(&start, toTries: earlierTries) }
             end = if let placed { placed } else { try await self.wait(start, prompt: prompt) { try makeWait(start) } }
         } catch {
             self.noteOutcome(StepEnd(key: start.key, error: .canceled), of: start)

@@ -6,7 +6,7 @@ internal import MeshRuns
 internal import MeshStore
 internal import Synchronization
 
-/// What becomes of an earlier run's child when the function calls it again. No child is retried before that.
+/// What becomes of the child of an earlier run or try when the function calls it again. No child is retried before that.
 enum ChildRetry: Sendable {
     /// Its retry is on hold, and takes over from it.
     case held(RunFork.Child)
@@ -71,6 +71,11 @@ extension Retries {
         }
         guard let child = found else {
             guard step.facts?.allowsNewChild == false else { return .expired }
+            guard step.childCall?.isFurtherTry != true else {
+                throw AgentError(
+                    .outcomeUnknown, "the run of \(step.title) has expired after it had taken effect",
+                    hint: Settlement.hint(for: step.key, in: attempt.id))
+            }
             guard attempt.record.rows != nil else {
                 throw MeshError(.conflict, "the earlier child of step \(step.key) cannot be read", hint: "retry again")
             }
@@ -94,9 +99,14 @@ extension Retries {
         request.settled.rows = attempt.settlements(ofChildIn: step.effect)
         request = request.forChild(in: step.effect)
         (request.restarts, request.borrowsChildren) = (isUndone, isBorrowed)
-        let copy = Copy(
+        var copy = Copy(
             id: self.id(ofRetryOf: child.id, below: call.parent), parent: call.parent, takesOver: !isBorrowed,
             funding: Funding(call))
+        if step.childCall?.isFurtherTry == true {
+            copy.call = call
+            copy.call?.watchers = parent.open?.watchers ?? []
+            copy.call?.traceparent = parent.trace?.traceparent()
+        }
         try await self.start(copy, of: child, request)
         guard !isUndone, !isBorrowed else { return .copied(copy.id) }
         return .held(RunFork.Child(step: step.key, old: child.id, new: copy.id, progress: child.record.progress))

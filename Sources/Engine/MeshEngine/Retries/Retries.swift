@@ -137,6 +137,8 @@ package struct Retries: CallerService {
         var origin: String?
         var takesOver: Bool
         var funding: Funding
+        /// The further try of a call. It gets the version and the limits that the call would give a new child.
+        var call: RunRequest?
     }
 
     /// Nil if it has expired.
@@ -209,7 +211,7 @@ package struct Retries: CallerService {
 
     private func request(for copy: Copy, of history: RunHistory, lineage: Lineage) async throws -> RunRequest {
         let record = history.record
-        var request = try await self.request(toRetry: history)
+        var request = if let call = copy.call { call } else { try await self.request(toRetry: history) }
         copy.funding.apply(to: &request)
         var lineage = lineage
         lineage.origin = copy.origin
@@ -228,13 +230,13 @@ package struct Retries: CallerService {
             .files(record.attachments)
         request.workspace = record.workspace
         request.keepBase(of: record)
-        if copy.parent != nil {
+        if copy.parent == nil {
+            request.tags?.failsFast = nil
+        } else if copy.call == nil {
             request.parent?.sharesWorkspace = record.parent?.sharesWorkspace
             request.timeout = record.timeout ?? record.open?.timeout?.limit ?? request.timeout
             request.parent?.hasDefaultTimeout = record.parent?.hasDefaultTimeout
             request.parent?.isTimed = record.parent?.isTimed
-        } else {
-            request.tags?.failsFast = nil
         }
         request.suspectRequests(of: history)
         var fork = RunFork(code: record.writer)

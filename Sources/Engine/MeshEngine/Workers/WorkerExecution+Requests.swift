@@ -15,7 +15,8 @@ extension WorkerExecution {
             let call: @Sendable () async throws -> JSONValue = {
                 try await self.run.call(
                     frame.agent, frame.input ?? .null, variables: frame.context ?? [:], session: frame.session,
-                    timeout: frame.timeout.map(Duration.milliseconds), budget: frame.budget, key: key)
+                    timeout: frame.timeout.map(Duration.milliseconds), budget: frame.budget, key: key,
+                    earlierTries: frame.earlierTries)
             }
             let output = try await frame.stream == true ? self.streaming(call, key: key) : call()
             var noted = NodeFrame.Result(output)

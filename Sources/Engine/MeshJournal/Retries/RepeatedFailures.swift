@@ -16,6 +16,8 @@ struct RepeatedFailures {
     private var parting: (position: Int, turn: Int?)?
     /// The keys of their last tries, by which other steps name them.
     private var seenKeys: Set<String> = []
+    /// The calls whose children a further try has taken over. Their failures stand.
+    private(set) var continued: Set<String> = []
     private let steps: [TriedStep]
     /// The steps of each branch, without those that only steer a replay.
     private var tasks: [Substring: [Int]] = [:]
@@ -34,10 +36,12 @@ struct RepeatedFailures {
             if step.start.facts?.saw == [StepFacts.allFailures] { self.followersOfAll.append(index) }
         }
         let alone = self.tasks.mapValues { $0.filter { steps[$0].hasSucceeded && steps[$0].start.isBeside != true } }
+        self.continued = Set(steps.compactMap { $0.start.facts?.earlierTry })
         for step in steps.reversed() {
             let isOpen = step.last.end == nil
             guard causes.contains(step.key) || isOpen || repeatsOthers && !step.hasSucceeded else { continue }
             if !causes.contains(step.key), !isOpen {
+                guard !self.continued.contains(step.key) else { continue }
                 guard step.last.position ?? .max > end ? !self.hasFallback(step) : !self.wasHandled(step, alone, end)
                 else { continue }
             }

@@ -133,6 +133,8 @@ package struct RetryPlan {
             isAfterUndone = isAfterUndone || self.undone.contains(step.last)
         }
         self.kept.sort { $0.index < $1.index }
+        // The further try answers for the child.
+        self.standing.removeAll { failures.continued.contains($0.start.key) }
         let repeated = Set(steps.filter { failures.keys.contains($0.key) }.flatMap(\.steps).map(\.start.key))
         self.notes = ReplayNote.kept(of: self.run, with: self.kept, repeating: repeated)
     }

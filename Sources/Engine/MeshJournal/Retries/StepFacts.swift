@@ -13,6 +13,8 @@ package struct StepFacts: Codable, Sendable {
     package var isHidden: Bool?
     /// A digest of the input that `StepStart.digest` omits, such as a child's session or a question's prompt.
     package var item: String?
+    /// The key of the call whose child it takes over, as that call's further try.
+    package var earlierTry: String?
 
     // MARK: In a retry
 
@@ -46,7 +48,7 @@ package struct StepFacts: Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case saw, sharesBranch, isHidden, item, claims, isGuess, isSettled, isDrawn, hadEffect, outline, rank
-        case scope, isProvisional, isApproved, isBorrowed
+        case scope, isProvisional, isApproved, isBorrowed, earlierTry
     }
 }
 

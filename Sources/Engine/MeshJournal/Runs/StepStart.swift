@@ -46,6 +46,8 @@ package struct StepStart: Boxable, Sendable {
         package var isHidden = false
         /// It is the call of a tool that is marked `once`.
         package var isOnce = false
+        /// Not stored: `earlierRun` is the child of an earlier try in this run.
+        package var isFurtherTry = false
 
         package init(run: String? = nil) { self.run = run }
     }

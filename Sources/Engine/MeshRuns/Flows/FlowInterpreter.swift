@@ -13,12 +13,12 @@ public struct FlowInterpreter: Sendable {
         let nodes = Atomic(0)
     }
 
-    static let timeoutDefault = Duration.seconds(30)
-
     private let callTool: ToolCaller
     private let counter = Counter()
     private var timeout: Duration?
     private var approvers: Approvers?
+    /// Nil outside a `retry`.
+    private var tried: FlowTry?
 
     /// An interpreter serves one execution of one run.
     public init(callTool: @escaping ToolCaller) { self.callTool = callTool }
@@ -29,33 +29,56 @@ public struct FlowInterpreter: Sendable {
     /// Returns the flow's output.
     public func run(_ flow: FlowNode, _ input: JSONValue, in run: RunContext) async throws -> JSONValue {
         try await self.count(in: run)
+        guard let tried = self.tried else { return try await self.evaluate(flow, input, in: run) }
+        switch flow {
+        case .agent, .subflow, .tool, .approval, .ask, .receive:
+            return try await tried.output(for: input, isCall: flow.callee != nil, in: run) { run in
+                try await tried.noteSteps { try await self.evaluate(flow, input, in: run) }
+            }
+        // These have passed over failures or losers, which must not execute beside what took their place.
+        case .race, .atLeast, .recover, .fallback:
+            return try await tried.output(for: input, in: run) { try await self.evaluate(flow, input, in: $0) }
+        default: return try await self.evaluate(flow, input, in: run)
+        }
+    }
+
+    /// The interpreter for a part of the current node. Each part has a name that is the same in every try.
+    private func part(_ name: some CustomStringConvertible) -> FlowInterpreter {
+        var part = self
+        part.tried = self.tried?.part(name.description)
+        return part
+    }
+
+    private func evaluate(_ flow: FlowNode, _ input: JSONValue, in run: RunContext) async throws -> JSONValue {
         switch flow {
         case .agent(let name, let timeout):
-            let given = timeout ?? self.timeout
-            return try await run.call(
-                name, input, variables: run.variables, timeout: given ?? Self.timeoutDefault,
-                isTimeoutDefault: given == nil)
+            return try await run.call(name, input, variables: run.variables, timeout: timeout ?? self.timeout)
         case .subflow(let name): return try await run.call(name, input, variables: run.variables)
         case .tool(let name): return try await self.callTool(name, input, run)
         case .map(let expression): return try expression.value(run.scope(of: input))
         case .steps(let flows):
             var value = input
-            for flow in flows { value = try await self.run(flow, value, in: run) }
+            for (index, flow) in flows.enumerated() { value = try await self.part(index).run(flow, value, in: run) }
             return value
         case .zip(let flows):
             guard let inputs = input.array, inputs.count == flows.count else {
                 throw AgentError.flow("zip takes a list of \(flows.count) values", got: input)
             }
-            let values = try await run.all(Array(flows.indices)) { try await self.run(flows[$0], inputs[$0], in: $1) }
+            let values = try await run.all(Array(flows.indices)) {
+                try await self.part($0).run(flows[$0], inputs[$0], in: $1)
+            }
             return try Self.bounded(.array(values))
-        case .all(let flows):
-            return try Self.bounded(.array(try await run.all(flows) { try await self.run($0, input, in: $1) }))
+        case .all(let flows): return try Self.bounded(.array(try await self.all(flows, input, in: run)))
         case .fields(let flows):
-            let values = try await run.all(flow.parts) { try await self.run($0, input, in: $1) }
+            let values = try await self.all(flow.parts, input, in: run)
             return try Self.bounded(.object(Dictionary(uniqueKeysWithValues: Swift.zip(flows.keys.sorted(), values))))
         case .each(let body, let concurrency): return try await self.each(body, input, lanes: concurrency, in: run)
         case .race(let flows):
-            return try await run.race(flows, until: .firstOutcome) { try await self.run($0, input, in: $1) }
+            let indices = Array(flows.indices)
+            return try await run.race(indices, until: .firstOutcome, keepsSignals: false, isRetried: self.tried != nil)
+            {
+                try await self.part($0).run(flows[$0], input, in: $1)
+            }
         case .atLeast(let count, let flows):
             return try Self.bounded(.object(try await self.quorum(count, flows, input, in: run).members))
         case .branch(let cases, let key, let otherwise):
@@ -66,30 +89,32 @@ public struct FlowInterpreter: Sendable {
                     .noBranch, "branch has no case '\(name.prefix(64))'",
                     hint: fix + "add 'otherwise'; the cases are: \(cases.keys.sorted().joined(separator: ", "))")
             }
-            return try await self.run(chosen, input, in: run)
+            return try await self.part("case " + name).run(chosen, input, in: run)
         case .branchOn(let test, let then, let otherwise):
-            let chosen = try await self.holds(test, input, in: run) ? then : otherwise
-            return try await self.run(chosen ?? .steps([]), input, in: run)
+            let holds = try await self.holds(test, input, in: run)
+            return try await self.part(holds).run(holds ? then : otherwise ?? .steps([]), input, in: run)
         case .filter(let test):
             if try await self.holds(test, input, in: run) { return input }
             throw AgentError(.filterRejected, "the filter rejected \(input.json.prefix(200))")
         case .recover(let body, let other), .fallback(let body, let other):
-            let outcome = try await ChildCall.$failsFast.withValue(true) {
-                try await self.outcome(of: body, input, in: run)
-            }
-            switch outcome {
+            switch try await self.outcome(ofGuarded: body, input, in: run) {
             case .success(let value): return value
             case .failure(let error):
+                self.tried?.note(caught: error)
                 let next = if case .recover = flow { error.json } else { input }
-                return try await self.run(other, next, in: run)
+                let output = try await self.part(TriedNode.fallback).run(other, next, in: run)
+                await run.warnOfFallback(for: body.callee, after: error)
+                return output
             }
         case .retry(let body, let retry):
-            return try await run.retrying(retry) { try await self.run(body, input, in: run) }
+            return try await run.retrying(retry, within: self.tried) { tried in
+                var trying = self
+                trying.tried = tried
+                return try await trying.run(body, input, in: run)
+            }
         case .divert(let side, let test):
             if let test, try await !self.holds(test, input, in: run) { return input }
-            _ = try await run.step("divert", input: input) {
-                try await run.host.detach(side, input, variables: run.variables, id: $0.idempotencyKey)
-            }
+            try await self.divert(input, to: side, in: run)
         case .andThen(let effect): _ = try await self.run(effect, input, in: run)
         case .loop(let body, let limit, let state):
             return try await self.loop(body, input, state: state, limit: limit, in: run)
@@ -142,11 +167,45 @@ public struct FlowInterpreter: Sendable {
         try await run.catching { try await self.run(flow, input, in: run) }
     }
 
+    /// The outcome of the flow that a `try` guards.
+    private func outcome(ofGuarded flow: FlowNode, _ input: JSONValue, in run: RunContext) async throws
+        -> Result<JSONValue, AgentError>
+    {
+        var standing = self.tried?.standingFailure
+        if planted(.revivedFailure) { standing = nil }
+        if let standing { return .failure(standing) }
+        return try await ChildCall.$failsFast.withValue(true) {
+            try await self.part("try").outcome(of: flow, input, in: run)
+        }
+    }
+
+    private func all(_ flows: [FlowNode], _ input: JSONValue, in run: RunContext) async throws -> [JSONValue] {
+        try await run.all(Array(flows.indices)) { try await self.part($0).run(flows[$0], input, in: $1) }
+    }
+
+    private func divert(_ input: JSONValue, to side: FlowNode, in run: RunContext) async throws {
+        func start(in run: RunContext) async throws -> JSONValue {
+            let started: RunContext.Recorded<String> = try await run.step("divert", input: input) { step in
+                let id = step.idempotencyKey
+                // If a cancel cut the start short, a further try could not know whether the run exists.
+                return try await Task { try await run.host.detach(side, input, variables: run.variables, id: id) }.value
+            }
+            return .string(started.value)
+        }
+        if let tried = self.tried {
+            _ = try await tried.output(for: input, in: run) { run in
+                try await tried.noteSteps { try await start(in: run) }
+            }
+        } else {
+            _ = try await start(in: run)
+        }
+    }
+
     private func holds(_ test: FlowNode.Predicate, _ input: JSONValue, in run: RunContext) async throws -> Bool {
         switch test {
         case .expression(let expression): return try expression.holds(run.scope(of: input))
         case .agent(let name):
-            let answer = try await self.run(.agent(name), input, in: run)
+            let answer = try await self.part("if").run(.agent(name), input, in: run)
             guard answer.isYes || ["false", "no", "0"].contains(answer.word) else {
                 throw AgentError.flow("\(name) is used as a condition, and must answer true or false", got: answer)
             }
@@ -156,7 +215,9 @@ public struct FlowInterpreter: Sendable {
 
     private func each(_ body: FlowNode, _ input: JSONValue, lanes: Int, in run: RunContext) async throws -> JSONValue {
         guard let items = input.array else { throw AgentError.flow("each takes a list", got: input) }
-        let outputs = try await run.all(items, concurrency: lanes) { try await self.run(body, $0, in: $1) }
+        let outputs = try await run.all(Array(items.indices), concurrency: lanes) {
+            try await self.part($0).run(body, items[$0], in: $1)
+        }
         return try Self.bounded(.array(outputs))
     }
 
@@ -166,8 +227,9 @@ public struct FlowInterpreter: Sendable {
     {
         var value = input
         var state = state
-        for _ in 0..<max(0, limit) {
-            var control = try await self.run(body, state.map { JSONValue.array([value, $0]) } ?? value, in: run)
+        for turn in 0..<max(0, limit) {
+            let argument = state.map { JSONValue.array([value, $0]) } ?? value
+            var control = try await self.part(turn).run(body, argument, in: run)
             if state != nil {
                 guard let pair = control.array, pair.count == 2 else {
                     throw AgentError.flow("the body of loop_with_state must return [control, state]", got: control)
@@ -191,7 +253,9 @@ public struct FlowInterpreter: Sendable {
         var succeeded = [JSONValue]()
         var failed = [AgentError]()
         var lines = [String]()
-        let outcomes = try await run.all(flows) { try await self.outcome(of: $0, input, in: $1) }
+        let outcomes = try await run.all(Array(flows.indices)) {
+            try await self.part($0).outcome(of: flows[$0], input, in: $1)
+        }
         for (index, outcome) in outcomes.enumerated() {
             switch outcome {
             case .success(let value):
@@ -208,18 +272,27 @@ public struct FlowInterpreter: Sendable {
         return (["succeeded": .array(succeeded), "failed": .array(failed.map(\.json))], lines.joined(separator: "\n"))
     }
 
+    private func proposals(of layer: FlowNode.Layer, _ task: JSONValue, in run: RunContext) async throws -> JSONValue {
+        func propose(in run: RunContext) async throws -> JSONValue {
+            let quorum = try await self.quorum(layer.quorum, layer.proposers, task, in: run)
+            var members = quorum.members
+            members["references"] = .string(quorum.references)
+            return .object(members)
+        }
+        guard let tried = self.tried else { return try await propose(in: run) }
+        return try await tried.output(for: task, in: run) { try await propose(in: $0) }
+    }
+
     private func mixture(_ layers: [FlowNode.Layer], _ input: JSONValue, in run: RunContext) async throws -> JSONValue {
         var value = input
         var directive = JSONValue.null
-        for layer in layers {
-            var proposing = self
+        for (index, layer) in layers.enumerated() {
+            var proposing = self.part("proposers \(index)")
             proposing.timeout = layer.timeout
             let task: JSONValue = directive == .null ? value : ["input": value, "directive": directive]
-            let quorum = try await proposing.quorum(layer.quorum, layer.proposers, task, in: run)
-            var members = quorum.members
+            var members = try await proposing.proposals(of: layer, task, in: run).object?.dictionary ?? [:]
             members["input"] = value
-            members["references"] = .string(quorum.references)
-            let output = try await self.run(layer.aggregator, .object(members), in: run)
+            let output = try await self.part(index).run(layer.aggregator, .object(members), in: run)
             let isDirected = output.object?.keys.sorted() == ["directive", "result"]
             value = isDirected ? output["result"] ?? .null : output
             directive = isDirected ? output["directive"] ?? .null : .null
@@ -229,28 +302,6 @@ public struct FlowInterpreter: Sendable {
 }
 
 extension RunContext {
-    /// The error is recorded, because which of several concurrent branches fails first may differ in a replay.
-    package func catching<Value>(_ body: () async throws -> Value) async throws -> Result<Value, AgentError> {
-        do { return .success(try await body()) } catch let error as AgentError {
-            var caught = AgentError(error.code, String(error.message.prefix(4_096)), hint: error.hint)
-            if let pause = error.namedPause { caught.name(pause: pause) }
-            return .failure(try await self.step("recover", name: error.code) { [caught] _ in caught }.value)
-        }
-    }
-
-    /// Without a policy, `body` has one try.
-    package func retrying<Value>(_ retry: FlowNode.Retry?, _ body: () async throws -> Value) async throws -> Value {
-        guard let retry else { return try await body() }
-        for attempt in 0..<max(0, retry.attempts - 1) {
-            let pause = retry.delay * (retry.isExponential ? 1 << min(attempt, 20) : 1)
-            switch try await self.catching(body) {
-            case .success(let value): return value
-            case .failure(let error): try await self.sleep(for: error.namedPause ?? pause)
-            }
-        }
-        return try await body()
-    }
-
     /// What an expression sees. As in a prompt, the members of an input object cannot replace the built-in names.
     package func scope(of input: JSONValue) -> [String: JSONValue] {
         (input.object?.dictionary ?? [:]).merging([

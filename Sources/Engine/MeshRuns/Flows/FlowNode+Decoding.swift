@@ -152,7 +152,8 @@ extension FlowNode.Retry {
         self.init(
             attempts: try fields.integer("max_attempts", in: 1...100) ?? attempts,
             delay: try fields.duration("initial_delay_seconds", in: .zero ... .seconds(86_400)) ?? .seconds(1),
-            isExponential: try fields.choice("backoff", among: ["fixed", "exponential"]) == "exponential")
+            isExponential: try fields.choice("backoff", among: ["fixed", "exponential"]) == "exponential",
+            isFresh: try fields.optional("fresh") ?? false)
     }
 }
 

@@ -38,6 +38,7 @@ extension FlowNode: Encodable {
                 "retry": flow.json, "max_attempts": retry.attempts.unless(3),
                 "initial_delay_seconds": retry.delay == .seconds(1) ? nil : retry.delay.json,
                 "backoff": retry.isExponential ? JSONValue.string("exponential") : nil,
+                "fresh": retry.isFresh ? JSONValue.bool(true) : nil,
             ])
         case .divert(let side, let test): mapping(["divert_to": side.json, "when": test?.json])
         case .andThen(let flow): ["and_then": flow.json]

@@ -2,7 +2,7 @@ public import MeshAPI
 
 /// A composition of agents, as data: the `spec.flow` of a `kind: Flow`. It maps one JSON value to another.
 public indirect enum FlowNode: Hashable, Sendable {
-    /// A child run. Its timeout is 30 s by default, or that of the mixture's layer that it proposes in.
+    /// A child run. Without a timeout, it has that of the mixture's layer that it proposes in, or none.
     case agent(String, timeout: Duration? = nil)
     /// A child run without a timeout.
     case subflow(String)
@@ -34,7 +34,7 @@ public indirect enum FlowNode: Hashable, Sendable {
     case recover(FlowNode, handler: FlowNode)
     /// If the flow fails, the other one gets the original input.
     case fallback(FlowNode, to: FlowNode)
-    /// Runs the flow again if it fails.
+    /// If the flow fails, a further try continues it.
     case retry(FlowNode, Retry)
     /// Starts the flow as a run of its own, and does not wait for it.
     case divert(FlowNode, when: Predicate? = nil)
@@ -73,12 +73,15 @@ public indirect enum FlowNode: Hashable, Sendable {
         public var delay: Duration
         /// Whether each further pause is twice as long.
         public var isExponential: Bool
+        /// Whether each try starts from the beginning, and repeats the effects of the earlier ones.
+        public var isFresh: Bool
 
         /// Creates a retry policy.
-        public init(attempts: Int, delay: Duration = .seconds(1), isExponential: Bool = false) {
+        public init(attempts: Int, delay: Duration = .seconds(1), isExponential: Bool = false, isFresh: Bool = false) {
             self.attempts = attempts
             self.delay = delay
             self.isExponential = isExponential
+            self.isFresh = isFresh
         }
     }
 
@@ -106,6 +109,14 @@ public indirect enum FlowNode: Hashable, Sendable {
     public static let iterationsDefault = 10
     /// How many elements `each` works on at once by default.
     public static let concurrencyDefault = 16
+
+    /// Nil unless the node is the call of an agent or a flow.
+    var callee: String? {
+        switch self {
+        case .agent(let name, _), .subflow(let name): name
+        default: nil
+        }
+    }
 
     /// The flows directly inside this one.
     public var parts: [FlowNode] {

@@ -159,6 +159,8 @@ package enum WorkerFrame: Sendable {
         package var budget: Budget?
         package var stream: Bool?
         package var serves: CallLink?
+        /// See `ChildCall.earlierTries`.
+        package var earlierTries: [String]?
 
         package init(_ agent: String, input: JSONValue, timeout: Duration?) {
             self.agent = agent
@@ -168,6 +170,7 @@ package enum WorkerFrame: Sendable {
 
         private enum CodingKeys: String, CodingKey {
             case agent, input, session, context, budget, stream, serves
+            case earlierTries = "earlier_tries"
             case timeout = "timeout_ms"
         }
     }

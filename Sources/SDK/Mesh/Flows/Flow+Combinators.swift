@@ -121,8 +121,13 @@ extension Flow {
     }
 
     /// Tries the flow up to `attempts` times. With `exponential`, each pause is twice as long as the last.
-    public func retry(attempts: Int = 3, delay: Duration = .seconds(1), exponential: Bool = false) -> Flow {
-        Flow { .retry(try $0.node(self), FlowNode.Retry(attempts: attempts, delay: delay, isExponential: exponential)) }
+    ///
+    /// A further try continues the failed one. With `fresh` it starts from the beginning, and repeats every effect.
+    public func retry(attempts: Int = 3, delay: Duration = .seconds(1), exponential: Bool = false, fresh: Bool = false)
+        -> Flow
+    {
+        let retry = FlowNode.Retry(attempts: attempts, delay: delay, isExponential: exponential, isFresh: fresh)
+        return Flow { .retry(try $0.node(self), retry) }
     }
 }
 

@@ -40,7 +40,7 @@ public struct Flow<Input: Codable & Sendable, Output: Codable & Sendable>: Agent
         self.callees = builder.callees
     }
 
-    /// A flow that calls one agent: for up to `timeout`, the agent's own timeout, or else 30 s.
+    /// A flow that calls one agent: for up to `timeout`, or else the agent's own timeout.
     public init(_ agent: some Agent<Input, Output>, timeout: Duration? = nil) {
         self.init { try $0.node(agent, timeout: timeout) }
     }

@@ -22,7 +22,7 @@ public struct MixtureLayer<Value: Codable & Sendable>: Sendable {
     fileprivate let quorum: Int
     fileprivate let timeout: Duration?
 
-    /// A layer that needs `quorum` proposers to succeed. Each has `timeout`, or else 30 s.
+    /// A layer that needs `quorum` proposers to succeed. Each has `timeout`, unless it has its own.
     public init<Proposal>(
         proposers: [any Agent<Value, Proposal>], aggregator: some Agent<Proposals<Value, Proposal>, Value>,
         quorum: Int = 1, timeout: Duration? = nil

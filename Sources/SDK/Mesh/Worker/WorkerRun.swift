@@ -280,10 +280,13 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         call.context = child.variables
         call.session = child.session
         call.budget = child.budget
+        call.earlierTries = child.earlierTries.isEmpty ? nil : child.earlierTries
         // A cost that is not finite cannot be sent.
         _ = try child.budget.map { try ExactJSON(unchecked: $0, as: "the budget") }
         return try await self.call(call, key: step.key, chunks: nil)
     }
+
+    func warn(_ message: String, at step: String?) async { try? self.send(.warn(key: step, message: message)) }
 
     private func call(_ call: WorkerFrame.Call, key: String, chunks: ChunkReceiver?) async throws -> ExactJSON {
         var call = call

@@ -130,12 +130,16 @@ class Flow:
         """After an error, runs a flow that gets the original input."""
         return Flow.from_dict({"try": self.to_dict(), "fallback_to": _data(other)})
 
-    def retry(self, max_attempts: int = 3, *, delay: Seconds = 1, exponential: bool = False) -> Flow:
+    def retry(
+        self, max_attempts: int = 3, *, delay: Seconds = 1, exponential: bool = False, fresh: bool = False
+    ) -> Flow:
+        """A further try continues the failed one. With `fresh` it starts anew, and repeats every effect."""
         return _node(
             retry=self.to_dict(),
             max_attempts=_unless(max_attempts, 3),
             initial_delay_seconds=_unless(_seconds(delay), 1),
             backoff="exponential" if exponential else None,
+            fresh=fresh or None,
         )
 
     def divert_to(self, side: FlowLike, when: Function | None = None) -> Flow:
@@ -153,7 +157,7 @@ Function = str | Callable[..., Any]
 
 
 def agent(target: Target, timeout: Seconds | None = None) -> Flow:
-    """Calls an agent, for up to 30 s by default."""
+    """Calls an agent. By default the call has no timeout."""
     name = agent_name(target)
     return Flow.from_dict(name) if timeout is None else _node(agent=name, timeout=_seconds(timeout))
 

@@ -1,5 +1,6 @@
 """The options of `ctx.traverse`, and the item in its error."""
 
+import asyncio
 from typing import Any
 
 import pytest
@@ -54,3 +55,54 @@ async def test_the_first_failure(mesh: AgentMesh, options: dict[str, Any], messa
         with pytest.raises(HandlerError, match=message):
             await run.result()
         assert (await run.get()).children.total == children
+
+
+@pytest.mark.parametrize(("fresh", "charges"), [(False, 1), (True, 3)])
+async def test_a_further_try_continues_the_child(mesh: AgentMesh, fresh: bool, charges: int) -> None:
+    charged: list[str] = []
+    keys: list[str] = []
+
+    @mesh.agent
+    async def carrier(order: str, ctx: Context) -> None:
+        def ship() -> None:
+            keys.append(ctx.idempotency_key)
+            if len(keys) < 3:
+                raise ValueError("the carrier is busy")
+
+        await ctx.step("label", lambda: charged.append("label"), once=True)
+        await ctx.step("ship", ship, retry=1)
+
+    @mesh.agent
+    async def checkout(order: str, ctx: Context) -> str:
+        await ctx.step("charge", lambda: charged.append("card"), once=True)
+        await ctx.call(carrier, order)
+        return order
+
+    @mesh.agent
+    async def parent(orders: list[str], ctx: Context) -> Any:
+        return await ctx.traverse(orders, checkout, retry=Retry(3, delay=0), fresh=fresh)
+
+    async with FakeNode(mesh):
+        assert await (await mesh.start(parent, ["a"])).result() == ["a"]
+    assert (charged, len(set(keys))) == (["card", "label"] * charges, charges)
+
+
+async def test_the_tries_end_at_an_unknown_outcome(mesh: AgentMesh) -> None:
+    charged: list[str] = []
+
+    async def charge() -> None:
+        charged.append("card")
+        await asyncio.Event().wait()
+
+    @mesh.agent
+    async def checkout(order: str, ctx: Context) -> None:
+        await ctx.with_options(timeout=0.05).step("charge", charge, once=True)
+
+    @mesh.agent
+    async def parent(orders: list[str], ctx: Context) -> Any:
+        [error] = await ctx.traverse(orders, checkout, retry=Retry(5, delay=0), return_exceptions=True)
+        return error.code
+
+    async with FakeNode(mesh):
+        assert await (await mesh.start(parent, ["a"])).result() == "outcome_unknown"
+    assert charged == ["card"]

@@ -38,7 +38,16 @@ class ChildMethods(CurrentRun):
         budget: Budget | None = None,
         returns: Any = None,
     ) -> Pending[Any]:
-        key, fields, loss = self._child(agent, input, session, context, timeout, budget)
+        return self._output(agent, *self._child(agent, input, session, context, timeout, budget), returns)
+
+    def _try_agent(self, agent: Target, input: Any, tries: list[str]) -> tuple[str, Pending[Any]]:
+        """A call with its key. It continues the child of the earlier tries with these keys."""
+        key, fields, loss = self._child(agent, input, None, None, None, None)
+        if tries:
+            fields["earlier_tries"] = tries
+        return key, self._output(agent, key, fields, loss, None)
+
+    def _output(self, agent: Target, key: str, fields: dict[str, Any], loss: Loss | None, returns: Any) -> Pending[Any]:
         if returns is None and self._execution.handler.keep_types:
             returns = getattr(agent, "agent_output", None)
         elif returns is None and callable(agent):
@@ -79,11 +88,13 @@ class ChildMethods(CurrentRun):
         *,
         concurrency: int | None = None,
         retry: Retry | int | None = None,
+        fresh: bool = False,
         return_exceptions: bool = False,
     ) -> Pending[list[Any]]:
         """Calls one agent with each input, as `sequence` does: `await ctx.traverse(rows, classify, concurrency=20)`.
 
-        With `retry`, a new child follows a failed one after a durable pause. An error has its input's index in
+        With `retry`, a failed child continues after a durable pause, and keeps its completed steps. With `fresh` it
+        starts from its beginning instead, and repeats its effects. An error has its input's index in
         `details["item"]`. With `return_exceptions` it takes the place of the result, and the other children go on.
         """
         if concurrency is not None and (type(concurrency) is not int or concurrency < 1):
@@ -94,7 +105,8 @@ class ChildMethods(CurrentRun):
 
         policy = Options.checked(None, retry, None).retry or Retry(1)
         keeps_messages = not (self._execution.handler.is_strict or concurrency or retry or return_exceptions)
-        each = Traversal(functools.partial(self._call_agent, agent), sleep, policy, return_exceptions, keeps_messages)
+        call = functools.partial(self._try_agent, agent)
+        each = Traversal(call, sleep, policy, fresh, return_exceptions, keeps_messages)
         return self._branches(
             "sequence", [functools.partial(each.item, *item) for item in enumerate(inputs)], concurrency
         )

@@ -10,25 +10,30 @@ from .._errors import MeshError
 from .._values import _exceptions
 from ._options import Retry, pause_after
 
-# Another child would fail in the same way, defy a cancel, or repeat an effect.
+# Another try would fail in the same way, defy a cancel, or repeat an effect.
 _FINAL = ("invalid_input", "invalid_output", "too_large", "budget_exceeded", "child_canceled", "outcome_unknown")
 
 
 @dataclass(frozen=True)
 class Traversal:
-    call: Callable[[Any], Awaitable[Any]]
+    call: Callable[[Any, list[str]], tuple[str, Awaitable[Any]]]
+    """Takes the input and the keys of its earlier tries, and returns the call with its key."""
     sleep: Callable[[float], Awaitable[Any]]
     retry: Retry
+    is_fresh: bool
     returns_errors: bool
     keeps_messages: bool
     """A program for `AgentMesh` may have passed the child's message to a recorded step."""
 
     async def item(self, index: int, input: Any) -> Any:
         pauses, left = self.retry.pauses(), self.retry.attempts
+        tries: list[str] = []
         while True:
             left -= 1
             try:
-                return await self.call(input)
+                key, output = self.call(input, [] if self.is_fresh else tries)
+                tries = [*tries, key]
+                return await output
             except MeshError as error:
                 is_retried = error.code == "retry_after" or _exceptions.stands_for(error, self.retry.on)
                 if not left or not is_retried or error.code in _FINAL:

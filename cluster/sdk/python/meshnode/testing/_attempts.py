@@ -11,6 +11,7 @@ from collections.abc import Callable
 
 from .._network._connection import Frame, clock
 from .._run._positions import outer_keys
+from ._further_tries import continue_child
 from ._model import as_step, is_tool_use
 from ._peer import Peer
 from ._replay import differs, first_unasked, version_of
@@ -59,7 +60,7 @@ class FakeAttempt:
             given["order"] = run.order.recorded(run.steps, executes_steps=not run.undoing)
             given["order"]["verify"] = run.node.pacing is not None
         if run.is_ordered and run.node._grants and not run.undoing:
-            given["grant"] = {"seed": run.id, "ask": ["undo"], "open_max": 250}
+            given["grant"] = {"seed": run.identity, "ask": ["undo"], "open_max": 250}
             given |= self._term()
         parent = {"parent": run.parent.id} if run.parent else {}
         fields = {"agent": run.agent, "run": run.id, "attempt": run.attempts, "input": run.request.get("input")}
@@ -157,7 +158,7 @@ class FakeAttempt:
                         del run.steps[key]
                     run.awaited.add(key)
                     return
-                given = {"key": key, "idempotency_key": f"{run.id}:{frame.get('of', key)}"}
+                given = {"key": key, "idempotency_key": f"{run.identity}:{frame.get('of', key)}"}
                 return self._execute(key, lambda: run.send("execute", **given), is_new=not known)
             run.awaited.add(key)
             if frame["type"] == "step":
@@ -228,6 +229,9 @@ class FakeAttempt:
         frame = step.frame
         if frame["type"] == "call" and frame["agent"] in run.node.contracts:
             child = FakeRun(run.node, frame["agent"], frame, run, key)
+            tries = [run.steps[each].child for each in frame.get("earlier_tries", ()) if each in run.steps]
+            if earlier := run.failed_children.get(key) or next(filter(None, reversed(tries)), None):
+                continue_child(child, earlier.latest())
             if run.node.pacing is not None:
                 child.is_parked = True
                 run.node.pacing.hold(run, key, lambda: setattr(child, "is_parked", False))

@@ -31,6 +31,11 @@ class FakeOrder:
         elif key != "body":
             self._seen = len(self._ended)
 
+    def keep(self, keys: list[str], of: FakeOrder) -> None:
+        """Takes over the positions of these outcomes from an earlier run."""
+        kept = set(keys)
+        self._ended = {key: None for key in of._ended if key in kept}
+
     def recorded(self, steps: Mapping[str, Step], executes_steps: bool) -> Frame:
         """The `order` of a `run` frame."""
 

@@ -109,6 +109,10 @@ class FakeRun:
     ) -> None:
         self.node, self.agent, self.request, self.parent, self.key = node, agent, request, parent, key
         self.id = id or uuid.uuid4().hex
+        self.identity = self.id
+        """What the idempotency keys of its steps are made of."""
+        self.failed_children: dict[str, FakeRun] = {}
+        """Those of the run that it tries again, by their steps' keys."""
         self.label: str = f"{parent.label} > {key}" if parent else agent
         if previous := node.runs.get(request.get("continued_from", "")):
             self.label = f"{previous.label}+"

@@ -10,7 +10,7 @@ import { all } from "./pending.ts";
 import type { Scope } from "./scope.ts";
 import { pausesOf, type Retry } from "./steps.ts";
 
-// Another child would fail in the same way, defy a cancel, or repeat an effect.
+// Another try would fail in the same way, defy a cancel, or repeat an effect.
 const FINAL = ["invalid_input", "invalid_output", "too_large", "budget_exceeded", "child_canceled", "outcome_unknown"];
 
 export interface CallOptions {
@@ -27,8 +27,10 @@ export interface CallOptions {
 export interface TraverseOptions<Settle extends boolean = boolean> extends CallOptions {
   /** How many children run at once. The default is 200. */
   concurrency?: number;
-  /** A new child follows a failed one after a durable pause. */
+  /** A failed child continues after a durable pause, and keeps its completed steps. */
   retry?: number | Retry;
+  /** With `retry`, a failed child starts from its beginning instead, and repeats its effects. */
+  fresh?: boolean;
   /** Return each child's outcome as `Promise.allSettled` does, instead of failing with the first error. */
   settle?: Settle;
 }
@@ -76,7 +78,7 @@ export function childFields(agent: Agent | string, input: unknown, options: Call
 
 /** Checks the arguments, and returns the function that calls the children. Each item has its index in its key. */
 export function traverse(inputs: Iterable<unknown>, agent: Agent | string, options: TraverseOptions) {
-  checkOptions(options, "concurrency retry settle session context timeoutMs budget signal", "ctx.traverse");
+  checkOptions(options, "concurrency retry fresh settle session context timeoutMs budget signal", "ctx.traverse");
   if (typeof inputs !== "object" || !inputs?.[Symbol.iterator]) {
     throw new TypeError("ctx.traverse takes a list of inputs, and then an agent");
   }
@@ -88,9 +90,12 @@ export function traverse(inputs: Iterable<unknown>, agent: Agent | string, optio
     const failure = new AbortController();
     const signal = options.signal ? AbortSignal.any([failure.signal, options.signal]) : failure.signal;
     const call = async (fields: (typeof children)[number], item: number) => {
+      const tries: string[] = [];
       for (let [attempt, own] = [1, `${key}.${item}`]; ; own = `${key}.${item}~${++attempt}`) {
+        const frame = tries.length && !options.fresh ? { ...fields, earlier_tries: [...tries] } : fields;
+        tries.push(own);
         try {
-          const { value } = await execution.wait(scope, "call", own, fields, signal);
+          const { value } = await execution.wait(scope, "call", own, frame, signal);
           return outputOf(agent, value, `the output of '${fields.agent}'`);
         } catch (error) {
           if (signal.aborted || !(error instanceof MeshError)) throw error;
