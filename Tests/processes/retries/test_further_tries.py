@@ -2,7 +2,11 @@
 
 import unittest
 
+from agent_support import webhook_tool
 from try_support import TryCase, call, policy, retry
+
+# isort: split
+from scripted import Call, Status
 
 
 def paid(*items: str) -> list[str]:
@@ -14,6 +18,12 @@ class FurtherTries(TryCase):
         self.ask(self.define("keys", flow=retry([call("keys.a.ok"), call("keys.b.ship2", "nested")])))
         self.assertEqual(self.done("keys"), paid("a", "b"))
         self.assertEqual(len({key for _, step, key in self.entries("keys")[-3:]}), 1)
+
+    def test_a_model_keeps_the_results_of_its_tools(self) -> None:
+        hook = self.webhook(["ok"])
+        model = self.model([Call("lookup", {"order": 1})], [Status(401, "{}")], ["done"])
+        run = self.ask(self.define("tools", flow=retry(self.agent(model, tools=[webhook_tool(hook)]))))
+        self.assertEqual((run["output"], run["children"]["failed"], len(hook.requests)), ("done", 1, 1))
 
     def test_a_fresh_try_repeats_everything(self) -> None:
         self.ask(self.define("fresh", flow=retry([call("fresh.a.ok"), call("fresh.b.check1")], fresh=True)))
@@ -68,7 +78,12 @@ class FurtherTries(TryCase):
         self.assertEqual(self.done("race"), paid("a", "c"))
 
     def test_a_replay_knows_the_losers_of_a_race_that_has_failed(self) -> None:
-        race = {"race": [[{"receive": "go"}, call("lost.c.check1"), {"receive": "never"}], [call("lost.a.ok"), call("lost.b.shiphang1")]]}
+        race = {
+            "race": [
+                [{"receive": "go"}, call("lost.c.check1"), {"receive": "never"}],
+                [call("lost.a.ok"), call("lost.b.shiphang1")],
+            ]
+        }
         run = self.start(self.define("lost", flow=retry(race, 2, initial_delay_seconds=3)))
         self.node.wait_until("the loser hangs", lambda: "b ship" in self.done("lost"))
         self.assertEqual(self.node.command("runs", "signal", run, "go").returncode, 0)
