@@ -640,7 +640,8 @@ async def test_an_input_and_a_reply_are_exact_in_a_run_also_by_name() -> None:
 
 
 async def test_an_output_is_exact_for_a_parent_and_a_client() -> None:
-    mesh, seen = Mesh(), []
+    mesh = Mesh()
+    seen: list[Meeting] = []
 
     @mesh.agent
     async def book(room: str) -> Meeting:
