@@ -163,6 +163,20 @@ test("a write that would be read back differently is refused with its field", as
   }
 });
 
+test("a field that the state lacks and a Map with integer keys fail the turn, and an object keeps such a key", async () => {
+  const { change, read } = open({ type: "object", properties: { items: { type: "object", default: {} } } });
+  await assert.rejects(
+    change((state) => (state.total = 5)),
+    { message: /total/ },
+  );
+  await assert.rejects(
+    change((state) => (state.items = new Map([[7, "tea"]]))),
+    { message: /Map/ },
+  );
+  await change((state) => (state.items[7] = "tea"));
+  assert.equal((await read()).items[7], "tea");
+});
+
 test("a type that JSON lacks is refused at the definition, with its field", () => {
   const state = z.object({ hold: z.object({ until: z.date() }) });
   assert.throws(() => define(state), /no JSON Schema at \/hold\/until: Date .*; use a codec/);

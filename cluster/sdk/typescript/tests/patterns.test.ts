@@ -134,12 +134,11 @@ describe("a library's schema", { concurrency: true }, () => {
     assert.deepEqual([output, drawn.length], [drawn, 2]);
   });
 
-  test("gets a warning if a result that cannot be recorded differs in a replay", async () => {
+  test("stalls if a result that cannot be recorded differs in a replay", async () => {
     class Money {}
     const input = standard(() => ({ price: new Money(), id: crypto.randomUUID() }));
-    const { status, warnings } = await replayed(() => null, { input });
-    assert.equal(status, "completed");
-    assert.match(warnings?.[0]?.message ?? "", /parsed the run's input again/);
+    const { stalled } = await replayed(() => null, { input });
+    assert.match(stalled?.reason ?? "", /parsed the run's input again/);
     assert.deepEqual((await replayed(() => null, { input: standard(() => new Money()) })).warnings ?? [], []);
   });
 });

@@ -193,9 +193,9 @@ class Tracker:
             step.recorded, step.record_bytes = edits, len(text)
         if writer.left_out:
             parts = ", ".join(sorted(writer.left_out)[:5])
-            self._shared.warn(
-                step.key, f"of what step {step.key} put into its arguments, a replay will not have {parts}"
-            )
+            self._ledger.on_loss(step.key, f"put into its arguments what cannot be recorded ({parts})")
+        for name in sorted(writer.clients)[:5]:
+            self._shared.warn(step.key, f"a replay will not have the attributes that step {step.key} gave a {name}")
         return {"changes": text} if text else {}
 
     def replay(self, text: str) -> None:

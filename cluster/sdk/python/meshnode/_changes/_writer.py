@@ -58,6 +58,9 @@ class Writer:
         self._indexes: dict[Container, int] = {}
         self._queue: deque[Container] = deque()
         self.left_out: set[str] = set()
+        """The data that a replay will lack."""
+        self.clients: set[str] = set()
+        """The classes of the objects that a replay leaves as they were."""
 
     def record(self) -> dict[str, Any] | None:
         grouped: defaultdict[Container, list[Edit]] = defaultdict(list)
@@ -118,7 +121,7 @@ class Writer:
                 (origins if edit in self._edits else earlier)[key].append(write)
         writes = Counter(key for edit in callers_edits(container, self._step) for key in edit.slots)
         positions = {key: index for index, key in enumerate(seen)}
-        slots = []
+        slots, left_out = [], set(self.left_out)
         if is_buffer(type(target)) and not self._is_restorable(target, [seen.get(key, b"") for key in origins]):
             return {}
         for key in sorted(origins, key=lambda each: positions.get(each, -1)):
@@ -131,7 +134,8 @@ class Writer:
                 slots.append(slot)
             elif not isinstance(target, dict | set) and not has_fields(type(target)):
                 # It has connected or logged in. With only its other attributes, it would not do so again.
-                self.left_out.add(f"the attributes of a {type(target).__name__}")
+                self.left_out = left_out
+                self.clients.add(type(target).__name__)
                 return {}
         fields: dict[str, Any] = {"slots": slots} if slots else {}
         if reorders := [self._origin(each) for each in edits if each.reorders]:

@@ -39,7 +39,11 @@ export function memoOf(
       if (known?.shape && !isSame && !frame.changed) {
         const what = key ? `the result of ${key}` : "the run's input";
         const fix = "let the schema produce plain data, which is recorded";
-        execution.warn(`a replay has parsed ${what} again, and got another value; ${fix}`);
+        execution.stall(
+          execution.root,
+          key || "body",
+          `a replay has parsed ${what} again, and got another value; ${fix}`,
+        );
       }
       if (!isSame || !hasSameSchema) notes.add({ ...note, needs: key ? [key] : [] });
       return value;
