@@ -88,6 +88,7 @@ package final class WorkerExecution: Sendable {
         }
         for task in self.cancelSteps() { await task.value }
         guard let finish else {
+            await self.awaitEndOfCode()
             try Task.checkCancellation()
             var error = AgentError(.agentDied, "the worker \(self.channel.instance) disconnected during the call")
             error.details = [
