@@ -102,3 +102,12 @@ let browse = FunctionAgent("browse") { (key: String, run) in
         return seen
     }
 }
+
+/// Uses a client outside its steps, before and after it waits for a person.
+let hasty = FunctionAgent("hasty") { (key: String, run) async throws -> [Int] in
+    let client = try NodeClient()
+    let first = try await client.actor(Stock.self, key).ask(Take(count: 1))
+    try await client.actor(Order.self, key).tell(Note(text: "\(ContinuousClock.now)"))
+    _ = try await run.askPerson("Go on?", for: Bool.self)
+    return [first, try await client.actor(Stock.self, key).ask(Take(count: 1))]
+}

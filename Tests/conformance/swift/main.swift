@@ -48,7 +48,8 @@ if environment["BANK_VERSION"] != nil {
     workers.append(MeshWorker(actors: [SwiftAccount(markers: environment["BANK_MARKERS"] ?? ".")]))
 }
 if environment["SHOP"] != nil {
-    workers.append(MeshWorker(agents: [Checkout(), browse], actors: [Order(), Vault()], virtualActors: [Echo()]))
+    workers.append(
+        MeshWorker(agents: [Checkout(), browse, hasty], actors: [Order(), Vault()], virtualActors: [Echo()]))
 }
 
 if ProcessInfo.processInfo.arguments.contains("--check") {

@@ -140,6 +140,14 @@ class SwiftActors(AgentCase):
     def test_the_client_asks_tells_and_watches(self) -> None:
         self.assertEqual(self.ask("browse", "a b")["output"], ["9", "unavailable", "take fewer", "later"])
 
+    def test_a_replay_does_not_repeat_the_calls_of_a_client(self) -> None:
+        run = self.start("hasty", "hasty")
+        wait_until("the run has parked", lambda: "parked" in str(self.get(f"/v1/runs/{run}")))
+        self.request("POST", f"/v1/runs/{run}/resume", {"input": True})
+        ended = self.wait_run(run)
+        self.assertEqual((ended["output"], ended["attempts"]), ([9, 8], 2))
+        self.assertEqual(len(self.call("/orders/hasty", "peek")), 1)
+
     def test_a_virtual_actor_loses_no_error(self) -> None:
         error = self.request("POST", "/v1/call/echoes/1", "fail", status=502)["error"]
         self.assertEqual(error["details"], {"code": "handler_error", "part": 7})

@@ -60,10 +60,13 @@ extension NodeClient {
     /// A repeat with the same `key` sends no second signal. A run that has ended throws `conflict`.
     public func signal(_ id: String, _ name: String, with input: some Encodable, key: String? = nil) async throws {
         try checkName(name, of: "a signal")
-        _ = try await self.sendOnce(
-            .init(
-                post: ["input": try ExactJSON(input, as: "the input of the signal")],
-                to: NodeAPI.path(ofRun: id) + "/signals/\(percentEncoded(name))"), key: key)
+        let request = try NodeAPI.Request(
+            post: ["input": ExactJSON(input, as: "the input of the signal")],
+            to: NodeAPI.path(ofRun: id) + "/signals/\(percentEncoded(name))")
+        _ = try await ClientCalls.once("signal", path: request.path, body: request.body) { () async throws -> Bool in
+            _ = try await self.sendOnce(request, key: key)
+            return true
+        }
     }
 
     // MARK: Bulk commands
@@ -99,8 +102,15 @@ extension NodeClient {
         try await self.bulk("delete?" + filter.query(with: ["dry_run": dryRun ? "true" : nil]), progress)
     }
 
-    /// Always reads a stream, since the command may take longer than a request waits for its response.
     private func bulk(_ command: String, _ progress: BulkProgress?) async throws -> BulkResult {
+        let result = try await ClientCalls.once("bulk", path: command, body: nil) {
+            try await self.result(ofBulk: command, progress)
+        }
+        return BulkResult(result)
+    }
+
+    /// Always reads a stream, since the command may take longer than a request waits for its response.
+    private func result(ofBulk command: String, _ progress: BulkProgress?) async throws -> ExactJSON {
         let request = NodeAPI.Request("POST", "/v1/runs/" + command, headers: [("Accept", "text/event-stream")])
         return try await self.retrying(isRepeatable: false) { node in
             var events = try await node.stream(request).events()
@@ -109,7 +119,7 @@ extension NodeClient {
                     let data = (try? JSON.decode(ExactJSON.self, from: event.data)) ?? .null
                     switch event.kind {
                     case "progress": progress?(data["done"]?.integer ?? 0, data["total"]?.integer ?? 0)
-                    case "done": return BulkResult(data)
+                    case "done": return data
                     case "error": throw AgentError(json: data["error"] ?? data)
                     default: break
                     }

@@ -130,6 +130,14 @@ public final class NodeClient: Sendable {
         try TypedTurn.forbid("start a run", instead: "context.start")
         let request = NodeAPI.Request(
             post: .object(body), to: "/v1/agents/\(agent)/run", headers: [("Prefer", "respond-async")])
+        return try await ClientCalls.once("start", path: request.path, body: request.body) {
+            try await self.start(agent, by: request, session: body["session"]?.string, key: key)
+        }
+    }
+
+    private func start(_ agent: String, by request: NodeAPI.Request, session: String?, key: String?) async throws
+        -> String
+    {
         let answer = try await self.sendOnce(request, key: key) {
             if self.prefixes[agent] == nil {
                 // The prefix only saves time, so the start goes ahead without it.
@@ -137,7 +145,7 @@ public final class NodeClient: Sendable {
                 let contract = try? await node.send(.init("GET", "/v1/agents/\(agent)"), timeout: .seconds(1))
                 if let contract { self.prefixes.note(contract, about: agent) }
             }
-            return self.prefixes[agent, session: body["session"]?.string] ?? ""
+            return self.prefixes[agent, session: session] ?? ""
         }
         self.prefixes.note(answer, about: agent)
         guard let id = (try? JSON.decode(ExactJSON.self, from: answer.body))?["id"]?.string else {
@@ -149,6 +157,13 @@ public final class NodeClient: Sendable {
     // MARK: Requests
 
     func send(_ request: NodeAPI.Request, isRepeatable: Bool = true) async throws -> ExactJSON {
+        guard request.method != "GET" else { return try await self.exchange(request, isRepeatable: isRepeatable) }
+        return try await ClientCalls.once(request.method.lowercased(), path: request.path, body: request.body) {
+            try await self.exchange(request, isRepeatable: isRepeatable)
+        }
+    }
+
+    private func exchange(_ request: NodeAPI.Request, isRepeatable: Bool) async throws -> ExactJSON {
         try await self.retrying(isRepeatable: isRepeatable) { node in
             let body = try await node.send(request, timeout: NodeAPI.silenceDefault).body
             if body.isEmpty, request.method == "DELETE" { return .null }

@@ -15,11 +15,15 @@ extension NodeClient {
         -> ExactJSON
     {
         try TypedTurn.forbid("send to \(path)", instead: "context.send")
-        let answer = try await self.sendOnce(request, key: key, timeout: timeout)
-        guard let json = try? JSON.decode(ExactJSON.self, from: answer.body) else {
-            throw AgentError(.invalidResponse, "the response of \(path) is not JSON")
+        let name = timeout == nil ? "tell" : "ask"
+        return try await ClientCalls.once(name, path: request.path, body: request.body) {
+            () async throws -> ExactJSON in
+            let answer = try await self.sendOnce(request, key: key, timeout: timeout)
+            guard let json = try? JSON.decode(ExactJSON.self, from: answer.body) else {
+                throw AgentError(.invalidResponse, "the response of \(path) is not JSON")
+            }
+            return json
         }
-        return json
     }
 }
 

@@ -46,6 +46,8 @@ struct Positions {
     // MARK: Outcomes
 
     func outcome(of key: String) -> Position? { self.outcomes[key].map { Position(outcome: $0) } }
+    /// An earlier execution has come further than this one.
+    var hasUnasked: Bool { !self.unasked.isEmpty }
     func isRecorded(_ position: Position?) -> Bool { position?.outcome ?? .max < self.recordedCount }
 
     /// The position of what a request sees next: a recorded chunk, or else its outcome.

@@ -79,6 +79,7 @@ final class Sequencer: Sendable {
     }
     func skip(_ scope: String) { self.change { $0.positions.skip(scope) } }
 
+    var hasUnasked: Bool { self.state.withLock { $0.queue.positions.hasUnasked } }
     var sentNotes: Int { self.state.withLock { $0.sentNotes } }
 
     /// Records the chunks that the function has read. Call it before each frame that may depend on them.

@@ -94,7 +94,7 @@ extension WorkerRun: ReplayingHost {
         try await self.execute(keys.compactMap { key in undos[key].map { (key, $0) } })
     }
 
-    private func wait<Value: Sendable>(for value: (State) -> Value?) async throws -> Value {
+    func wait<Value: Sendable>(for value: (State) -> Value?) async throws -> Value {
         while true {
             let version = self.progressed.version
             if let value = self.state.withLock({ value($0) }) { return value }

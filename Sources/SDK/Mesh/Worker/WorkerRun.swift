@@ -98,7 +98,9 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         var outcome = WorkerFrame.Outcome()
         do {
             func function() async throws -> Payload {
-                try await agent.execute(converting: self.input, in: RunContext(self))
+                try await ClientCalls.recording(in: self) {
+                    try await agent.execute(converting: self.input, in: RunContext(self))
+                }
             }
             let output =
                 if let sequencer = self.sequencer { try await sequencer.run(function) } else { try await function() }
@@ -147,6 +149,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         var start = WorkerFrame.Step(step, once: options.once)
         start.of = options.firstTry
         start.undo = options.isUndoable ? true : nil
+        if step.key.hasPrefix(ClientCalls.prefix) { start.eager = true }
         if let earlier = self.start.earlier, let text = step.input?.canonical, text.contains(self.id.prefix(8)) {
             start.earlier = earlier.map { step.inputDigest(of: text.replacing(run: self.id, with: $0)) }
         }
@@ -402,7 +405,9 @@ final class WorkerRun: AgentHost, StepOutput, Work {
             }
         }
         do {
-            guard let sequencer = self.taskSequencer else { return try await answer() }
+            guard let sequencer = self.taskSequencer, !key.hasPrefix(ClientCalls.prefix) else {
+                return try await answer()
+            }
             switch frame {
             // `patched` takes the turn, in each branch that waits for the answer.
             case .request(_, .patch): return try await answer()

@@ -46,6 +46,8 @@ current_observer: contextvars.ContextVar[Observer | None] = contextvars.ContextV
 _patches.at_fork(after_in_child=lambda: current_observer.set(None))
 _serving: contextvars.ContextVar[int | None] = contextvars.ContextVar("meshnode_serving", default=None)
 """The id of the task that `block` has started."""
+blocked_loop: contextvars.ContextVar[object] = contextvars.ContextVar("meshnode_blocked_loop", default=None)
+"""In that task, the event loop that stands still until it ends."""
 
 
 @contextlib.contextmanager
@@ -159,10 +161,12 @@ async def iterate_in_thread(generator: Generator[T, Any, Any]) -> AsyncGenerator
 
 def block(loop: asyncio.AbstractEventLoop, start: Callable[[], Awaitable[T]]) -> T:
     """Calls `start` on the loop, and blocks this thread until its result is there."""
-    with contextlib.suppress(RuntimeError):
-        # Under gevent all threads see one running loop, but each has its own id.
-        if asyncio.get_running_loop() is loop and getattr(loop, "_thread_id", None) in (None, threading.get_ident()):
-            raise TypeError("a blocking call would stop the event loop; await the asynchronous form instead")
+    running: object = asyncio._get_running_loop()
+    # Under gevent all threads see one running loop, but each has its own id.
+    if getattr(running, "_thread_id", None) not in (None, threading.get_ident()):
+        running = None
+    if running is loop:
+        raise TypeError("a blocking call would stop the event loop; await the asynchronous form instead")
 
     _cancel_if_abandoned(loop)
     observer, thread = current_observer.get(), threading.get_ident()
@@ -171,6 +175,7 @@ def block(loop: asyncio.AbstractEventLoop, start: Callable[[], Awaitable[T]]) ->
 
     async def run() -> T:
         _serving.set(id(asyncio.current_task()))
+        blocked_loop.set(running or blocked_loop.get())
         released = observer.released if observer else {}
         released.pop(thread, None)
         try:

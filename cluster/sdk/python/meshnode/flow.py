@@ -86,8 +86,8 @@ class Flow:
         """Creates or updates the flow in the mesh, and returns the node's warnings."""
         await mesh._ready()
         body = json.dumps(self.definition(name, **spec), ensure_ascii=False).encode()
-        response = await mesh._transport.request("POST", "/v1/definitions", body)
-        return list(response.json()["definitions"][0].get("warnings") or [])
+        applied = await mesh._transport.change("apply", "POST", "/v1/definitions", body)
+        return list(applied["definitions"][0].get("warnings") or [])
 
     def flat_map(self, following: FlowLike) -> Flow:
         """Passes the output to another flow."""

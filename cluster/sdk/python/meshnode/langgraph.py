@@ -31,8 +31,9 @@ from ._errors import Conflict, NotFound
 from ._langgraph._steps import GraphSteps, steps_of
 from ._mesh._mesh import AgentMesh
 from ._network._http import Transport
+from ._recording import current_recorder
 from ._run._context import current_context
-from ._threads import LoopThread, block, block_iterating, on_loop
+from ._threads import LoopThread, block, block_iterating, on_loop, setting
 from ._values import _json
 
 __all__ = ["MeshSaver"]
@@ -165,10 +166,12 @@ class MeshSaver(BaseCheckpointSaver[str]):
             contextvars.Context().run(asyncio.run_coroutine_threadsafe, self._delete(thread), loop)
 
     def _block(self, start: Callable[[], Awaitable[T]]) -> T:
-        return block(self._thread.loop, start)
+        with setting(current_recorder, None):  # A replay reads the checkpoints, and does not write them again.
+            return block(self._thread.loop, start)
 
     async def _await(self, start: Callable[[], Awaitable[T]]) -> T:
-        return await on_loop(self._thread.loop, start)
+        with setting(current_recorder, None):
+            return await on_loop(self._thread.loop, start)
 
     async def _put(
         self,

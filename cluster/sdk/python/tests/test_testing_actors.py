@@ -282,14 +282,13 @@ async def test_a_run_reaches_an_actor_once_wherever_it_crashes() -> None:
     assert [trial.output for trial in trials] == [["x", "bad_note"]] * len(trials)
 
 
-@pytest.mark.parametrize(("verb", "instead"), [("ask", "ctx.call"), ("tell", "ctx.tell")])
-async def test_a_client_cannot_send_a_call_in_a_run_outside_its_steps(verb: str, instead: str) -> None:
+@pytest.mark.parametrize("verb", ["ask", "tell"])
+async def test_the_call_of_a_client_in_a_run_outside_its_steps_is_a_step(verb: str) -> None:
     async with FakeNode(mesh):
-        with pytest.raises(HandlerError, match=f"mesh.{verb} would call write again in each replay .* use {instead}"):
-            await mesh.call("hasty", verb)
-        assert await mesh.ask(A.read()) == []
+        await (run := await mesh.start("hasty", verb)).result()
+        assert [step["name"] for step in (await run.get()).steps] == [f"mesh.{verb}"]
         await mesh.call("hasty", verb, delivery="ephemeral")  # It is never replayed, and has no ctx.call for actors.
-        assert await mesh.ask(A.read()) == ["outside"]
+        assert await mesh.ask(A.read()) == ["outside", "outside"]
 
 
 @pytest.mark.parametrize("where", ["first", "step", "last"])

@@ -332,10 +332,14 @@ test("the calls of a client in a step have their effects once, by derived keys",
   assert.deepEqual(await crashOnce(mesh.call(stepper, null)), [1, 2, 7, 13]);
 });
 
-test("a client cannot send a call in a run outside its steps", async () => {
-  await assert.rejects(mesh.call(hasty, "ask"), /credit of .* again in each replay of this run; use ctx.call/);
-  await assert.rejects(mesh.call(hasty, "tell"), /use ctx.tell/);
-  assert.equal((await mesh.actor(account, "hasty").get()).balance, 0);
+test("a client's call in a run outside its steps is a step", async () => {
+  const run = await mesh.start(hasty, "ask");
+  await run.result();
+  assert.deepEqual(
+    (await run.get()).steps.map(({ name }) => name),
+    ["mesh.ask"],
+  );
+  assert.equal((await mesh.actor(account, "hasty").get()).balance, 1);
 });
 
 test("a call that a run never sends is a warning of the run", async () => {

@@ -231,7 +231,7 @@ declare module "node:buffer" {
 }
 
 declare module "node:crypto" {
-  export function hash(algorithm: string, text: string, encoding?: "base64"): string;
+  export function hash(algorithm: string, data: string | Uint8Array, encoding?: "base64"): string;
   export function randomInt(limit: number): number;
 }
 

@@ -153,14 +153,6 @@ _made_in: dict[int, _Run | None] = {}
 """The run of each call by the call's id, or None in a replay. As an attribute, it would be copied with the call."""
 
 
-def refuse_outside_steps(call: ActorCall[Any], what: str, instead: str) -> None:
-    """A client's request is not recorded, so each replay of the run would send it again."""
-    if (run := current_run.get()) is not None and run.is_replayable:
-        raise RuntimeError(
-            f"{what} would call {call.method} again in each replay of this run; use {instead}, which calls it once"
-        )
-
-
 @dataclass
 class _Turn:
     method: str

@@ -11,6 +11,7 @@ from typing import Any
 from pydantic import BaseModel
 
 from .._network._http import Transport
+from .._recording import recorded
 from .._values import _json
 from . import _archives
 from ._workspaces import StoredFiles
@@ -40,23 +41,27 @@ class Base(StoredFiles):
 
     async def put(self, source: str | os.PathLike[str], *, path: str = "", timeout: float | None = 3600) -> BaseInfo:
         """A directory's content replaces what the base has at `path`. A single file is added there."""
-        found = await asyncio.to_thread(_archives.members, os.fspath(source))
-        is_directory = await asyncio.to_thread(os.path.isdir, source)
-        query = {"path": path or None, "replace": "true" if is_directory else "false"}
-        await self._check_put(query)
-        return _stored(await self._upload(_archives.pack(found), query, timeout))
+
+        async def send() -> Any:
+            found = await asyncio.to_thread(_archives.members, os.fspath(source))
+            is_directory = await asyncio.to_thread(os.path.isdir, source)
+            query = {"path": path or None, "replace": "true" if is_directory else "false"}
+            await self._check_put(query)
+            return await self._upload(_archives.pack(found), query, timeout)
+
+        return _stored(await recorded("base.put", f"{self._base} {path}", os.fsencode(source), send))
 
     async def take(self, session: str, *, owner: str | None = None, timeout: float | None = 3600) -> BaseInfo:
         """Makes a session's files the base. Raises `Conflict` if the session has an end user or an open run."""
         body = _json.encode_input({"session": session}, "the session's name")
-        response = await self._transport.request(
-            "POST", self._base, body, query={"owner": owner}, timeout=timeout, repeatable=False
+        answer = await self._transport.change(
+            "base.take", "POST", self._base, body, query={"owner": owner}, timeout=timeout, repeatable=False
         )
-        return _stored(response.json())
+        return _stored(answer)
 
     async def delete(self) -> None:
         """Deletes the base. Sessions that have begun with it keep their files."""
-        await self._transport.request("DELETE", self._base)
+        await self._transport.change("base.delete", "DELETE", self._base)
 
 
 def _stored(answer: Any) -> BaseInfo:

@@ -12,11 +12,12 @@ from typing import Any, Literal, TypeVar, overload
 from urllib.parse import quote
 
 from .. import _tracing
-from .._actors._calls import ActorCall, refuse_in_method, refuse_outside_steps, take_message
+from .._actors._calls import ActorCall, refuse_in_method, take_message
 from .._derived_keys import key_for
 from .._errors import Conflict, InvalidInput, InvalidOutput, InvocationMismatch, MeshError, MeshTimeout
 from .._network._address import find_nodes
 from .._network._http import GaveUp, Response, ServerEvent, Transport, segment
+from .._recording import is_recording, recorded
 from .._values import _json
 from .._values._contract import AgentContract, CatalogEntry
 from .._values._durations import Seconds, milliseconds
@@ -29,7 +30,7 @@ from .._waiting import wait_for
 from ._documents import Documents
 from ._input_errors import with_input_errors
 from ._key_prefixes import KeyPrefixes
-from ._runs import EXACT, Question, Run, chunks_of, outcome
+from ._runs import EXACT, Question, Run, chunks_of, completed, outcome
 from ._schedules import Schedules
 from ._sessions import Sessions
 
@@ -95,17 +96,21 @@ class Client(Schedules, Sessions, Documents):
         """
         options = run_options(session, context, budget) | start_options(labels, priority, user, on_busy, base)
         path, body, plain = await self._prepare(name, "call", payload, options, files)
-        with key_for(idempotency_key, path, plain, durable=delivery == "durable") as key:
-            headers = self._run_headers(name, session, delivery, key)
-            try:
-                options = {"headers": headers | EXACT, "timeout": timeout, "repeatable": delivery == "durable"}
-                response = await self._post_either((path, body), (path, plain), **options)
-            except MeshError as error:
-                _attribute(error, agent_name(name), headers)
-                raise
-        if delivery == "durable":
-            self._note_key_prefix(name, response)
-        return outcome(response.json(), output_type(name) if returns is None else returns)
+
+        async def send() -> Any:
+            with key_for(idempotency_key, path, plain, durable=delivery == "durable") as key:
+                headers = self._run_headers(name, session, delivery, key)
+                try:
+                    options = {"headers": headers | EXACT, "timeout": timeout, "repeatable": delivery == "durable"}
+                    response = await self._post_either((path, body), (path, plain), **options)
+                except MeshError as error:
+                    _attribute(error, agent_name(name), headers)
+                    raise
+            if delivery == "durable":
+                self._note_key_prefix(name, response)
+            return completed(response.json())
+
+        return outcome(await recorded("call", path, plain, send), output_type(name) if returns is None else returns)
 
     async def stream(
         self,
@@ -143,14 +148,18 @@ class Client(Schedules, Sessions, Documents):
         or_output = contract.kind == "Function" and not contract.streaming
         with key_for(idempotency_key, path, plain, durable=delivery == "durable") as key:
             headers = self._run_headers(name, session, delivery, key)
-            events = self._events_either(
-                (path, body),
-                (path, plain),
-                headers=headers,
-                timeout=timeout,
-                repeatable=delivery == "durable",
-                resume_at=lambda: f"/v1/runs/{root[0]}/events",
-            )
+            if is_recording():  # A replay reads the same run again, so that run is always durable.
+                root.append(await self._start(name, session, (path, body), (path, plain), idempotency_key, timeout))
+                events = self.get_run(root[0])._events(None, timeout)
+            else:
+                events = self._events_either(
+                    (path, body),
+                    (path, plain),
+                    headers=headers,
+                    timeout=timeout,
+                    repeatable=delivery == "durable",
+                    resume_at=lambda: f"/v1/runs/{root[0]}/events",
+                )
             chunks = chunks_of(self._transport, events, root, timeout, or_output, on_reset, on_question)
             try:
                 async with contextlib.aclosing(chunks):
@@ -198,15 +207,8 @@ class Client(Schedules, Sessions, Documents):
         posting = {"webhook": webhook, "webhook_secret": webhook_secret}
         options |= {field: value for field, value in posting.items() if value is not None}
         path, body, plain = await self._prepare(name, "send", payload, options, files)
-        with key_for(idempotency_key, path, plain) as key:
-            headers = {**self._run_headers(name, session, "durable", key), "Prefer": "respond-async"}
-            try:
-                response = await self._post_either((path, body), (path, plain), headers=headers, timeout=timeout)
-            except MeshError as error:
-                _attribute(error, agent_name(name), headers, goes_on=False)
-                raise
-        self._note_key_prefix(name, response)
-        return Run(self._transport, response.json()["id"], output_type(name))
+        id = await self._start(name, session, (path, body), (path, plain), idempotency_key, timeout)
+        return Run(self._transport, id, output_type(name))
 
     def get_run(self, id: str) -> Run:
         """A handle to an existing run. It makes no request."""
@@ -345,6 +347,28 @@ class Client(Schedules, Sessions, Documents):
             body = await asyncio.to_thread(with_files, body, files)
         return f"/v1/agents/{segment(name)}/run", _json.encode(_json.decode(body) | noted) if noted else body, body
 
+    async def _start(
+        self,
+        agent: Target,
+        session: str | None,
+        exact: Request,
+        plain: Request,
+        given: str | None,
+        timeout: float | None,
+    ) -> str:
+        async def send() -> str:
+            with key_for(given, *plain) as key:
+                headers = {**self._run_headers(agent, session, "durable", key), "Prefer": "respond-async"}
+                try:
+                    response = await self._post_either(exact, plain, headers=headers, timeout=timeout)
+                except MeshError as error:
+                    _attribute(error, agent_name(agent), headers, goes_on=False)
+                    raise
+            self._note_key_prefix(agent, response)
+            return str(response.json()["id"])
+
+        return await recorded("start", *plain, send)
+
     def _input_type(self, agent: Target) -> Any:
         return input_type(agent)
 
@@ -402,11 +426,9 @@ class Client(Schedules, Sessions, Documents):
         delay: str = "",
         is_typed: bool = False,
     ) -> Any:
-        query, noted = "", {}
+        name, query, noted = "ask" if verb == "call" else "tell", "", {}
         if not isinstance(path, str):
-            what, instead = ("mesh.ask", "ctx.call") if verb == "call" else ("mesh.tell", "ctx.tell")
-            call = take_message(path, message, what)
-            refuse_outside_steps(call, what, instead)
+            call = take_message(path, message, f"mesh.{name}")
             noted = call._body(is_reply_typed=is_typed)
             path, message, query = call.path, call.args, f"?method={call.method}"
         refuse_in_method()
@@ -417,20 +439,24 @@ class Client(Schedules, Sessions, Documents):
         route = f"/v1/{verb}{quote(path, safe='/%')}{query}"
         body = _json.encode_input(message, f"the message to {path}")
         exact = (route.removesuffix(query), _json.encode(noted)) if "exact" in noted else (route, body)
-        began, left = time.monotonic(), timeout
-        for consumed in itertools.count():
-            with key_for(given, route, body, delay=delay, durable=delivery == "durable") as key:
-                headers = _headers(delivery, key) | ({"Meshnode-Delay-Ms": delay} if delay else {})
-                if verb == "call":
-                    headers["Meshnode-Deadline-Ms"] = str(max(1, milliseconds(left)))
-                try:
-                    return await self._send_message(exact, (route, body), headers, left)
-                except Conflict as error:
-                    # An earlier execution has sent this message, and it has ended without an effect.
-                    is_consumed = key != given and error._accepted == "yes" and _ERASED not in error.message
-                    left = timeout - (time.monotonic() - began)
-                    if not is_consumed or error._is_refusal or left <= 0 or consumed == _CONSUMED_KEYS_MAX:
-                        raise
+
+        async def send() -> Any:
+            began, left = time.monotonic(), timeout
+            for consumed in itertools.count():
+                with key_for(given, route, body, delay=delay, durable=delivery == "durable") as key:
+                    headers = _headers(delivery, key) | ({"Meshnode-Delay-Ms": delay} if delay else {})
+                    if verb == "call":
+                        headers["Meshnode-Deadline-Ms"] = str(max(1, milliseconds(left)))
+                    try:
+                        return await self._send_message(exact, (route, body), headers, left)
+                    except Conflict as error:
+                        # An earlier execution has sent this message, and it has ended without an effect.
+                        is_consumed = key != given and error._accepted == "yes" and _ERASED not in error.message
+                        left = timeout - (time.monotonic() - began)
+                        if not is_consumed or error._is_refusal or left <= 0 or consumed == _CONSUMED_KEYS_MAX:
+                            raise
+
+        return await recorded(name, route, body, send)
 
     async def _send_message(self, exact: Request, plain: Request, headers: dict[str, str], timeout: float) -> Any:
         key = headers.get("Idempotency-Key")

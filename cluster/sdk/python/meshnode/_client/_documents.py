@@ -71,8 +71,8 @@ class Documents:
                 raise ValueError(f"a string is the text itself; pass Path({document!r}), or give this text a source=")
             fields = {"pipeline": pipeline, "document": document, "source": source, "metadata": dict(metadata or {})}
             body = _json.encode_input(fields, "the document")
-            response = await self._transport.request("POST", "/v1/rag/ingest", body, timeout=timeout)
-            return Ingested.model_validate(response.json())
+            stored = await self._transport.change("ingest", "POST", "/v1/rag/ingest", body, timeout=timeout)
+            return Ingested.model_validate(stored)
         query = {"source": source, "metadata": json.dumps(dict(metadata)) if metadata else None, "encoding": encoding}
         if isinstance(document, os.PathLike):
             query |= {"source": source or os.fspath(document), "path": os.path.realpath(document)}
@@ -80,5 +80,5 @@ class Documents:
         elif not isinstance(document, bytes) or not source:
             raise TypeError('a document is a string, a Path, or bytes with a name such as source="terms.pdf"')
         path, headers = f"/v1/rag/pipelines/{segment(pipeline)}/documents", {"Content-Type": "application/octet-stream"}
-        response = await self._transport.request("PUT", path, document, query=query, headers=headers, timeout=timeout)
-        return Ingested.model_validate(response.json())
+        options = {"query": query, "headers": headers, "timeout": timeout}
+        return Ingested.model_validate(await self._transport.change("ingest", "PUT", path, document, **options))

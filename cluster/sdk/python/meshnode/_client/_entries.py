@@ -71,7 +71,8 @@ class Space:
 
     async def _write(self, method: str, key: str, value: bytes | None, revision: int | None) -> Any:
         await self._mesh._settle()
-        response = await self._mesh._transport.request(
+        return await self._mesh._transport.change(
+            f"{self._name}.{method.lower()}",
             method,
             self._path(key),
             value,
@@ -79,7 +80,6 @@ class Space:
             headers={"Idempotency-Key": uuid.uuid4().hex, "Content-Type": "application/octet-stream"},
             timeout=_SECONDS[self._name],
         )
-        return response.json()
 
     def _path(self, key: str) -> str:
         if not isinstance(key, str) or not key:

@@ -16,6 +16,7 @@ from typing import Any, Generic, TypeVar
 from pydantic import BaseModel
 
 from .._errors import CodedError, Conflict
+from .._recording import recorded
 from ._entries import KVEntry, Space, has_wildcard, to_bytes
 from ._listening import Listening
 
@@ -159,14 +160,19 @@ class KVStore:
 
     @contextlib.asynccontextmanager
     async def _exchange(self, key: str, parse: Callable[[bytes], Any], raises: bool) -> AsyncIterator[CASEntry[Any]]:
-        stored = await self.entry(key)
-        entry = CASEntry(key, parse(stored.value), stored.revision)
+        async def read() -> tuple[bytes, int]:
+            stored = await self.entry(key)
+            return stored.value, stored.revision
+
+        # With the same value, a replay asks for the same write.
+        value, revision = await recorded("kv.read", key, None, read, is_effect=False)
+        entry = CASEntry(key, parse(value), revision)
         before = to_bytes(entry.value)
         yield entry
         if (after := to_bytes(entry.value)) != before:
             entry.attempted_write = True
             try:
-                entry.revision = await self.put(key, after, revision=stored.revision)
+                entry.revision = await self.put(key, after, revision=revision)
             except Conflict:
                 if raises:
                     raise

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 from collections.abc import AsyncGenerator, Callable, Mapping
 from datetime import date, datetime
 from typing import TYPE_CHECKING, Any, TypedDict
@@ -11,6 +12,7 @@ from pydantic import BaseModel, Field
 
 from .._errors import from_wire
 from .._network._http import Transport, segment
+from .._recording import recorded
 from .._values import _json
 from .._values._targets import Target, agent_name
 from ._runs import RunInfo
@@ -131,12 +133,18 @@ class Operations:
         """
         await self._ready()
         path = f"/v1/agents/{segment(agent_name(agent))}/version"
-        return _versions((await self._transport.request("PUT", path, _json.encode({"version": version}))).json())
+        return _versions(await self._transport.change("pin_version", "PUT", path, _json.encode({"version": version})))
 
     async def _ready(self) -> None:
         """Waits until the mesh knows what this process has registered."""
 
     async def _bulk(self, verb: str, query: dict[str, Any], dry_run: bool, progress: Progress | None) -> BulkResult:
+        send = functools.partial(self._send_bulk, verb, query, dry_run, progress)
+        return BulkResult.model_validate(
+            await (send() if dry_run else recorded(f"{verb}_runs", "", _json.encode(query), send))
+        )
+
+    async def _send_bulk(self, verb: str, query: dict[str, Any], dry_run: bool, progress: Progress | None) -> Any:
         query = {**query, "dry_run": "true" if dry_run else None}
         # Repeated, it would also take the runs that have come to match since, such as retries that failed again.
         events = self._transport.events(f"/v1/runs/{verb}", b"{}", query=query, repeatable=dry_run)
@@ -146,7 +154,7 @@ class Operations:
                     raise from_wire(event.data.get("error", event.data))
                 if event.name == "progress" and progress is not None:
                     progress(event.data["done"], event.data["total"])
-        return BulkResult.model_validate(event.data)
+        return event.data
 
 
 def _versions(answer: dict[str, Any]) -> list[AgentVersion]:

@@ -14,6 +14,7 @@ from pydantic import BaseModel, ConfigDict, Field
 from .._derived_keys import key_for
 from .._errors import ChunkSequenceError, Conflict, InputRequired, InvalidOutput, NotFound, RunCanceled, from_wire
 from .._network._http import Deadline, ServerEvent, Transport, segment
+from .._recording import recorded
 from .._threads import invoke
 from .._values import _json
 from .._values._chunks import ChunkFilter
@@ -176,10 +177,15 @@ class Run:
 
     async def result(self, timeout: float | None = None) -> Any:
         """Waits until the run has ended, also while it needs input. Returns its output, or raises its error."""
-        run = await self._follow(timeout, stops_at_question=False)
-        if run["status"] == "completed" and not is_plain(self._returns):
-            run = (await self._transport.request("GET", f"/v1/runs/{segment(run['id'])}", headers=EXACT)).json()
-        return outcome(run, self._returns)
+
+        async def read() -> Any:
+            run = await self._follow(timeout, stops_at_question=False)
+            if run["status"] == "completed" and not is_plain(self._returns):
+                run = (await self._transport.request("GET", f"/v1/runs/{segment(run['id'])}", headers=EXACT)).json()
+            return completed(run)
+
+        # The run may have expired when its caller is replayed.
+        return outcome(await recorded("result", self._path, None, read, is_effect=False), self._returns)
 
     async def events(
         self, *, after: str | None = None, timeout: float | None = None, follow: bool = False
@@ -209,10 +215,10 @@ class Run:
         body = {"input": input, **{name: value for name, value in fields.items() if value is not None}}
         encoded = _json.encode_input(body, "the answer")
         # Sent twice without a question's id, it could answer the next question too.
-        response = await self._transport.request(
-            "POST", f"{self._path}/resume", encoded, repeatable=question is not None
+        path, is_named = f"{self._path}/resume", question is not None
+        return RunInfo.model_validate(
+            await self._transport.change("resume", "POST", path, encoded, repeatable=is_named)
         )
-        return RunInfo.model_validate(response.json())
 
     async def signal(self, name: str, input: Any = None, *, idempotency_key: str | None = None) -> None:
         """Sends a signal, which is kept until the run calls `ctx.receive(name)`. Raises `Conflict` if it has ended."""
@@ -220,13 +226,19 @@ class Run:
             raise TypeError('a signal has a name: await run.signal("paid", payment)')
         body = _json.encode_input({"input": input}, f"the signal '{name}'")
         route = f"/signals/{segment(name)}"
-        with key_for(idempotency_key, self._path + route, body) as key:
-            headers = {"Idempotency-Key": key or os.urandom(16).hex()}
-            if self._known is not None:
-                with contextlib.suppress(NotFound):  # It has expired. The first run is kept while the chain is open.
-                    await self._transport.request("POST", f"/v1/runs/{self._known}{route}", body, headers=headers)
-                    return
-            await self._transport.request("POST", self._path + route, body, headers=headers)
+
+        async def send() -> None:
+            with key_for(idempotency_key, self._path + route, body) as key:
+                headers = {"Idempotency-Key": key or os.urandom(16).hex()}
+                if self._known is not None:
+                    with contextlib.suppress(
+                        NotFound
+                    ):  # It has expired. The first run is kept while the chain is open.
+                        await self._transport.request("POST", f"/v1/runs/{self._known}{route}", body, headers=headers)
+                        return
+                await self._transport.request("POST", self._path + route, body, headers=headers)
+
+        await recorded("signal", self._path + route, body, send)
 
     async def preview_retry(
         self, *, from_step: str | None = None, accept_changes: bool = False, follow: bool = False
@@ -256,21 +268,20 @@ class Run:
         settle = settlements(execute, results)
         given = {"from": from_step, "settle": settle or None, "match_by_input": match_by_input or None}
         body = {"accept_changes": accept_changes, **{name: value for name, value in given.items() if value is not None}}
-        response = await self._transport.request(
-            "POST", self._route("/retry", follow), _json.encode_input(body, "the retry"), repeatable=False
+        answer = await self._transport.change(
+            "retry", "POST", self._route("/retry", follow), _json.encode_input(body, "the retry"), repeatable=False
         )
-        answer = response.json()
         retry = Run(self._transport, answer["id"], self._returns)
         retry.discards = answer.get("discards", [])
         return retry
 
     async def cancel(self) -> RunInfo:
         """Cancels the run and its children, and waits until it has ended."""
-        return RunInfo.model_validate((await self._transport.request("POST", f"{self._path}/cancel")).json())
+        return RunInfo.model_validate(await self._transport.change("cancel", "POST", f"{self._path}/cancel"))
 
     async def delete(self, *, follow: bool = False) -> None:
         """Deletes a run that has ended, with its children. With `follow`, also the runs that continue it."""
-        await self._transport.request("DELETE", self._route("", follow))
+        await self._transport.change("delete", "DELETE", self._route("", follow))
 
     async def _latest(self) -> RunInfo:
         """The runs between the first and the latest may have expired. The first is kept, and knows the latest."""
@@ -314,6 +325,13 @@ class Run:
 
     def _route(self, rest: str, follow: bool) -> str:
         return self._path + rest + ("?follow=true" if follow else "")
+
+
+def completed(run: Mapping[str, Any]) -> dict[str, Any]:
+    """What `outcome` needs of a run that has completed. For any other run it raises the error."""
+    if run["status"] != "completed":
+        outcome(run)
+    return {name: run.get(name) for name in ("status", "agent", "id", "output", "exact")}
 
 
 def outcome(run: Mapping[str, Any], returns: Any = None) -> Any:

@@ -95,7 +95,7 @@ class Schedules(Operations):
 
     async def delete_schedule(self, name: str) -> None:
         """Runs that it has started go on."""
-        await self._transport.request("DELETE", _path(name))
+        await self._transport.change("delete_schedule", "DELETE", _path(name))
 
     async def pause_schedule(self, name: str) -> ScheduleInfo:
         """Its due times start nothing until it is resumed."""
@@ -109,8 +109,10 @@ class Schedules(Operations):
         return await self._change_schedule("POST", _path(name) + "/run")
 
     async def _change_schedule(self, method: str, path: str, body: bytes | None = None) -> ScheduleInfo:
-        response = await self._transport.request(method, path, body, headers={"Idempotency-Key": os.urandom(16).hex()})
-        return ScheduleInfo.model_validate(response.json())
+        headers = {"Idempotency-Key": os.urandom(16).hex()}
+        return ScheduleInfo.model_validate(
+            await self._transport.change("schedule", method, path, body, headers=headers)
+        )
 
 
 def _path(name: str) -> str:

@@ -117,8 +117,10 @@ class Sessions:
     ) -> str | None:
         """Sets the title, and returns it. None restores the default, which is the start of the first message."""
         body = _json.encode_input({"title": title}, "the title")
-        response = await self._transport.request("PATCH", _path(agent, session), body, query={"owner": owner})
-        current: str | None = response.json()["title"]
+        path, query = _path(agent, session), {"owner": owner}
+        current: str | None = (await self._transport.change("rename_session", "PATCH", path, body, query=query))[
+            "title"
+        ]
         return current
 
     async def rewind_session(
@@ -139,8 +141,8 @@ class Sessions:
         given = {"last_seen": last_seen, "keep_files": keep_files or None}
         fields = {"before": before} | {name: value for name, value in given.items() if value is not None}
         path, body = _path(agent, session) + "/rewind", _json.encode_input(fields, "the message's id")
-        response = await self._transport.request("POST", path, body, query={"owner": owner}, repeatable=False)
-        return Rewind.model_validate(response.json())
+        options = {"query": {"owner": owner}, "repeatable": False}
+        return Rewind.model_validate(await self._transport.change("rewind_session", "POST", path, body, **options))
 
     async def create_token(
         self, agent: Target, session: str, *, user: str | None = None, expires_in: Seconds = 3600
@@ -172,7 +174,9 @@ class Sessions:
     async def delete_session(self, agent: Target, session: str, *, runs: bool = True, owner: str | None = None) -> None:
         """Deletes a conversation and its files. With `runs`, also its runs and the memories that they made."""
         query = {"runs": "true" if runs else "false", "owner": owner}
-        await self._transport.request("DELETE", _path(agent, session), query=query, timeout=_DELETE_SECONDS)
+        await self._transport.change(
+            "delete_session", "DELETE", _path(agent, session), query=query, timeout=_DELETE_SECONDS
+        )
 
 
 def _path(agent: Target, session: str) -> str:

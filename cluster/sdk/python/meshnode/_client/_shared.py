@@ -71,7 +71,8 @@ class SharedState(Listening):
         }
         sent = {"Content-Type": "application/octet-stream", "Meshnode-Headers": json.dumps({**ours, **(headers or {})})}
         await self._settle()
-        await self._transport.request("POST", f"/v1/subjects/{segment(subject)}", body, headers=sent, repeatable=False)
+        path = f"/v1/subjects/{segment(subject)}"
+        await self._transport.change("publish", "POST", path, body, headers=sent, repeatable=False)
 
     async def subscribe(
         self,

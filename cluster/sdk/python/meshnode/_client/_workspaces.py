@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import builtins
+import functools
 import os
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from datetime import datetime
@@ -12,6 +13,7 @@ from typing import Any, Literal
 from pydantic import BaseModel
 
 from .._network._http import Transport
+from .._recording import recorded
 from . import _archives
 from ._comparison import Comparison
 
@@ -166,7 +168,15 @@ class Workspace(StoredFiles):
         """
         if "step" in self._scope:
             raise TypeError("a run's files cannot be changed; use mesh.get_workspace(agent, session)")
-        found = await asyncio.to_thread(_archives.members, source := os.fspath(source))
+        send = functools.partial(self._put, os.fspath(source), path, replace, keep_changes, base, timeout)
+        return await recorded(
+            "workspace.put", f"{self._route} {self._scope.get('owner')} {path}", os.fsencode(source), send
+        )
+
+    async def _put(
+        self, source: str, path: str, replace: bool, keep_changes: bool, base: str | None, timeout: float | None
+    ) -> int:
+        found = await asyncio.to_thread(_archives.members, source)
         query = {**self._scope, "path": path or None, "replace": "true" if replace else None, "base": base}
         await self._check_put(query)
         comparison = None

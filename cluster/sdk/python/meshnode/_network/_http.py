@@ -17,6 +17,7 @@ import aiohttp
 from yarl import URL
 
 from .._errors import ConnectionFailed, MeshError, MeshTimeout, from_actor, from_wire
+from .._recording import recorded
 from .._values import _json
 from .._waiting import wait_for
 from ._address import Address
@@ -140,6 +141,14 @@ class Transport:
             except (_Retry, *NETWORK_ERRORS) as error:
                 failures += 1
                 await self._recover(node, error, failures, deadline, repeatable)
+
+    async def change(self, name: str, method: str, path: str, body: bytes | None = None, **options: Any) -> Any:
+        """The JSON of the response to a request that changes something. No replay of a run sends it again."""
+
+        async def send() -> Any:
+            return (await self.request(method, path, body, **options)).json()
+
+        return await recorded(name, _with_query(path, options.get("query")), body, send)
 
     async def get(self, path: str, **query: Any) -> Any:
         return (await self.request("GET", path, query=query)).json()

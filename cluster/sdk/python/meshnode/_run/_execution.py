@@ -28,7 +28,7 @@ from ._once import OnceGuard
 from ._open_keys import OpenKeys
 from ._options import Body, Options
 from ._order import LOOKUPS, Order
-from ._positions import OUTCOME, REQUEST
+from ._positions import CLIENT, OUTCOME, REQUEST
 from ._scope import Scope, TimeoutWatch, as_prefix, current_scope
 
 log = logging.getLogger("meshnode")
@@ -105,6 +105,8 @@ class Execution(abc.ABC):
         """A step or a child has been called whose result is JSON data for lack of `keep_types`."""
         self.is_stopped = False
         """Nothing more may be sent about its steps, not even that they were canceled."""
+        self.has_finished = False
+        self.is_canceled = False
         self.busy_tasks: list[asyncio.Task[Any]] = []
         """The tasks that are inside a step's function."""
         self.busy_scopes: set[Scope] = set()
@@ -126,7 +128,7 @@ class Execution(abc.ABC):
         self.cleanups: list[Callable[[], object]] = []
         """Called once the run has completed."""
         self.requests: dict[str, Request] = {}
-        self.repeatable: tuple[str, ...] = ()
+        self.repeatable: tuple[str, ...] = (CLIENT,)
         """The prefixes of keys that the handler may ask for again, which the node allows only in another execution."""
         self._failures: deque[tuple[BaseException, str]] = deque(maxlen=64)
         self._open_keys = OpenKeys()
@@ -151,6 +153,11 @@ class Execution(abc.ABC):
         return self.order.is_replaying if self.order else not self._has_news
 
     @property
+    def is_last(self) -> bool:
+        """No execution follows, except for an undo."""
+        return self.has_finished or self.is_canceled
+
+    @property
     def is_waiting(self) -> bool:
         return any(each.kind not in ("step", "end") for each in self.requests.values())
 
@@ -161,7 +168,10 @@ class Execution(abc.ABC):
         if kind in ("chunk", "reset", "result") and (listener := self.listeners.get(frame["key"])):
             listener(frame)
         if kind == "stop":
+            self.is_canceled = frame.get("reason") == "canceled"
             self.stop()
+        elif kind == "absent" and frame["key"].startswith(CLIENT):
+            pass  # A retry has copied the step, and executes it anew.
         elif kind in ("result", "execute", "recorded", "absent", "canceled", "order"):
             (self.order.receive if self.order else self.answer)(frame)
 
@@ -230,6 +240,9 @@ class Execution(abc.ABC):
             for wrapper in scope.step.departures:
                 self.timeouts.format.note_departure(scope, wrapper)
         if self.order is None or self.is_stopped or self._polls(scope, kind, fields):
+            self.send(kind, key, fields, field, value)
+        elif key.startswith(CLIENT):
+            self.order.bypass(key)
             self.send(kind, key, fields, field, value)
         else:
             self._thread_has_acted()

@@ -16,7 +16,7 @@ import sys
 from .._network._connection import Frame
 from ._execution import Execution
 from ._order import Order
-from ._positions import FORMAT, outer_keys, unpositioned
+from ._positions import CLIENT, FORMAT, outer_keys, unpositioned
 from ._scope import Scope
 
 FEATURE = "task_keys"
@@ -82,7 +82,7 @@ class Format:
         """Whether an earlier execution has passed this place."""
         recorded = self._execution.frame["order"]
         ended = set(recorded["ended"])
-        unasked = (key for key in (*ended, *recorded["open"]) if key not in order.asked)
+        unasked = (key for key in (*ended, *recorded["open"]) if key not in order.asked and not key.startswith(CLIENT))
         return any(order.events.values()) or any(
             not any(outer in ended and outer in order.asked for outer in outer_keys(key)) for key in unasked
         )

@@ -18,6 +18,8 @@ from .. import _patches
 from .._actors._turn import current_turn, in_turn
 from .._state._intercept import within
 from .._threads import block, current_observer, observed, setting
+from ._client_calls import recording_job
+from ._lingering import current_lingering
 from ._scope import Scope, current_scope
 from ._thread_keys import Job, current_keys
 
@@ -52,7 +54,10 @@ def _following_submit(submit: Callable[..., Future[Any]]) -> Callable[..., Futur
         call, origin = functools.partial(function, *args, **kwargs), _origin(sys._getframe())
         # These only continue a task or a graph's node, which has keys of its own.
         is_awaited = origin in ("meshnode", "langgraph") or (origin != scope.package and asyncio._get_running_loop())
-        future = submit(pool, _run, None if is_awaited else _job(scope, call), current_observer.get(), call)
+        job = None if is_awaited else _job(scope, call)
+        future = submit(pool, _run, job, current_observer.get(), recording_job(call))
+        if (lingering := current_lingering.get()) is not None:
+            lingering.add(future)
         if (keys := current_keys.get()) and asyncio._get_running_loop() is keys.loop and not scope.is_plain_step:
             # Behind asyncio's own callback, so that the task which awaits the job goes on before the next outcome.
             keys.loop.call_soon(future.add_done_callback, keys.note_end, context=contextvars.Context())

@@ -147,6 +147,13 @@ class Order:
                 heapq.heappush(self._due, self._outcomes[key])
         self.wake()
 
+    def bypass(self, key: str) -> None:
+        """The request is sent at once, and its answer has no position."""
+        if not self.is_live:
+            self.unanswered.add(key)
+        elif self.is_new(key) and self._open <= self.asked:
+            self.is_replaying = False
+
     def drop(self, key: str) -> None:
         """The function no longer waits for an answer."""
         self._awaited.discard(key)

@@ -20,6 +20,8 @@ FORMAT = "format"
 """An event without a position, which names a Python that has executed the run, or a feature that its worker needs."""
 CLEANUP = "cleanup"
 """An event without a position, which marks an inner step that was taken while a cancel or a timeout was handled."""
+CLIENT = "mesh:client#0/"
+"""The start of the keys of a client's calls, which have no position."""
 # A key that was too long no longer names the steps around it.
 SHORTENED = re.compile(r"~[0-9a-f]{24}/")
 DECISION = re.compile(r"(^|/)(race|sequence|zip)#\d+$")

@@ -13,12 +13,15 @@ from .._actors._calls import current_run
 from .._changes._tracker import Tracker
 from .._errors import MeshError, from_wire
 from .._network._connection import Connection, Frame, clock
+from .._recording import current_recorder
 from .._run import _stalls
 from .._run._actor_calls import RunCalls
+from .._run._client_calls import ClientCalls
 from .._run._context import Context, current_context
 from .._run._execution import Execution
 from .._run._format import warn_of_other_python
 from .._run._handover import hand_over_if_signaled
+from .._run._lingering import Lingering, current_lingering
 from .._run._order import Order
 from .._run._parking import ParkingGuard
 from .._run._scope import Scope, current_scope
@@ -59,7 +62,9 @@ class Runner(Execution):
         """The member of `finish` with the note of the output."""
         self._watchdog: Watchdog | None = None
         self.undo = None if frame.get("undo") is None else Undo(self, frame["undo"])
-        self._has_finished = False
+        is_gated = frame.get("session") is not None or handler.spec.max_concurrency is not None
+        self._lingering = Lingering() if is_gated else None
+        self._lingers = False
         is_replay = self.frame.get("diagnostics") and any(
             self.frame.get("order", {}).get(keys) for keys in ("ended", "open")
         )
@@ -79,6 +84,9 @@ class Runner(Execution):
 
     def stop(self) -> None:
         if not self.is_stopped and self._task is not None:
+            if self.is_canceled and self._lingering is not None:
+                self._lingers = True
+                self._lingering.watch([self._task, *self.busy_tasks], self.send_busy, self._leave)
             self._task.cancel()
             self._abandon_steps()
 
@@ -121,6 +129,8 @@ class Runner(Execution):
             with _tracing.continuing(self.frame.get("traceparent")), self.children.owning():
                 current_view.set(View(self.files))
                 self._follow_data_and_threads()
+                current_recorder.set(ClientCalls(self))
+                current_lingering.set(self._lingering)
                 current_context.set(context := Context(self))
                 if self.undo is None:
                     output = await self._execute(context)
@@ -204,7 +214,7 @@ class Runner(Execution):
         self._on_error(self.handler, from_wire(described, self.handler.name, run))
 
     def _finish(self, fields: Frame, field: str | None = None, value: bytes = b"") -> None:
-        self._has_finished = True
+        self.has_finished = True
         if self.order is not None:
             for key in self.order.finish():
                 self.skip(key)
@@ -231,7 +241,11 @@ class Runner(Execution):
             task.cancel()
 
     def _ended(self, _: object) -> None:
-        if not self._has_finished:
+        if not self._lingers:
+            self._leave()
+
+    def _leave(self) -> None:
+        if not self.has_finished:
             self.connection.send({"type": "stopped", "id": self.id})
         self.files.is_closed = True
         self._on_end(self.id)

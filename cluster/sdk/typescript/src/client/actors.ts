@@ -7,7 +7,7 @@ import { exact } from "../values.ts";
 import { checkOptions, duration } from "../worker/options.ts";
 import { parse } from "../worker/schema.ts";
 import { Deadline, type WaitOptions } from "./deadline.ts";
-import { currentRun, derivedKey, idempotencyKey, refuseInTurn } from "./keys.ts";
+import { derivedKey, idempotencyKey, recorded, refuseInTurn } from "./keys.ts";
 import { type Transport, withQuery } from "./transport.ts";
 
 export interface MessageOptions extends WaitOptions {
@@ -61,43 +61,39 @@ export async function* watch<State>(transport: Transport, actor: Address<State>,
 async function post(transport: Transport, verb: "call" | "send", call: Call, options: TellOptions): Promise<unknown> {
   checkCall(call, verb === "call" ? "ask" : "tell");
   refuseInTurn(`a client cannot send ${call}`);
-  if (currentRun.find?.()?.isReplayable) {
-    const instead = verb === "call" ? "ctx.call or ctx.actor" : "ctx.tell";
-    throw new TypeError(
-      `a client would send ${call} again in each replay of this run; use ${instead}, which sends it once`,
-    );
-  }
   const path = withQuery(routeOf(verb, call.path), { method: call.method?.name });
   const deadline = new Deadline(`the ${verb} of ${call}`, options);
   const delay = `${duration(options.delayMs, "delayMs", 0) || ""}`;
-  for (let consumed = 0; ; consumed++) {
-    const derived = options.idempotencyKey === undefined ? derivedKey(path, call.json, delay) : undefined;
-    const key = derived?.key ?? idempotencyKey(options.idempotencyKey);
-    const headers = { "Idempotency-Key": key, ...(delay && { "Meshnode-Delay-Ms": delay }) };
-    if (verb === "call") {
-      // Each try of the request tells the node the time that is left then.
-      const get = () => `${Math.min(Math.max(Math.ceil(deadline.leftMs), 1), DEADLINE_MS_MAX)}`;
-      Object.defineProperty(headers, "Meshnode-Deadline-Ms", { get, enumerable: true });
-    }
-    let isConsumed = false;
-    const onConflict = (message: string) => {
-      isConsumed = !message.includes(ERASED);
-    };
-    try {
-      const request = {
-        path,
-        body: call.json,
-        headers,
-        waits: verb === "call",
-        onRefusal: derived?.giveBack,
-        onConflict,
+  return await recorded(verb === "call" ? "ask" : "tell", { path, body: call.json }, async () => {
+    for (let consumed = 0; ; consumed++) {
+      const derived = options.idempotencyKey === undefined ? derivedKey(path, call.json, delay) : undefined;
+      const key = derived?.key ?? idempotencyKey(options.idempotencyKey);
+      const headers = { "Idempotency-Key": key, ...(delay && { "Meshnode-Delay-Ms": delay }) };
+      if (verb === "call") {
+        // Each try of the request tells the node the time that is left then.
+        const get = () => `${Math.min(Math.max(Math.ceil(deadline.leftMs), 1), DEADLINE_MS_MAX)}`;
+        Object.defineProperty(headers, "Meshnode-Deadline-Ms", { get, enumerable: true });
+      }
+      let isConsumed = false;
+      const onConflict = (message: string) => {
+        isConsumed = !message.includes(ERASED);
       };
-      return await transport.json({ method: "POST", ...request }, deadline);
-    } catch (error) {
-      // An earlier execution of the step has sent this message, and it has ended without an effect.
-      if (!(derived && isConsumed && consumed < CONSUMED_KEYS_MAX)) throw withKey(error, key);
+      try {
+        const request = {
+          path,
+          body: call.json,
+          headers,
+          waits: verb === "call",
+          onRefusal: derived?.giveBack,
+          onConflict,
+        };
+        return await transport.json({ method: "POST", ...request }, deadline);
+      } catch (error) {
+        // An earlier execution of the step has sent this message, and it has ended without an effect.
+        if (!(derived && isConsumed && consumed < CONSUMED_KEYS_MAX)) throw withKey(error, key);
+      }
     }
-  }
+  });
 }
 
 /** `URL` would resolve a segment of dots, and the request would go to another actor or route. */

@@ -42,13 +42,13 @@ export class Base extends Workspace {
     const deadline = deadlineOf(options, " owner", PUT_MS);
     const path = withQuery(this.#path, { owner: options.owner });
     const body = encode({ session: text(session, "a session's name") }, "the session's name");
-    return this.#transport.json({ method: "POST", path, body, once: true, waits: true }, deadline);
+    return this.#transport.change("base.take", { method: "POST", path, body, once: true, waits: true }, deadline);
   }
 
   /** Deletes the base. Sessions that have begun with it keep their files. */
   async delete(options: WaitOptions = {}): Promise<void> {
     const request = { method: "DELETE", path: this.#path } as const;
-    await this.#transport.request(request, deadlineOf(options, ""), (done) => done.text());
+    await this.#transport.remove("base.delete", request, deadlineOf(options, ""));
   }
 }
 

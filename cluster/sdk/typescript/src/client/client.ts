@@ -10,10 +10,10 @@ import { checkOptions } from "../worker/options.ts";
 import { ask, type MessageOptions, type TellOptions, tell, watch } from "./actors.ts";
 import { Base, pathOfBases } from "./base.ts";
 import { Deadline, type WaitOptions } from "./deadline.ts";
-import { derivedKey, idempotencyKey, refuseInTurn } from "./keys.ts";
+import { currentRecorder, derivedKey, idempotencyKey, recorded, refuseInTurn } from "./keys.ts";
 import { KVStore } from "./kv.ts";
 import { KeyPrefixes } from "./prefixes.ts";
-import { chunksOf, outcome, pathOf, Run, type StreamOptions } from "./run.ts";
+import { chunksOf, completed, outcome, pathOf, Run, type StreamOptions } from "./run.ts";
 import { Session } from "./session.ts";
 import { Store } from "./store.ts";
 import { type PublishOptions, publish, type SubscribeOptions, subscribe } from "./subjects.ts";
@@ -141,9 +141,13 @@ export class Client {
   ): Promise<Output> {
     checkOptions(options, CALLING, "call");
     const deadline = new Deadline(`the call of '${nameOf(agent)}'`, options, CALL_MS);
-    const request = await this.#runRequest(agent, input, options);
-    const run = await this.#transport.json<RunInfo>({ ...request, waits: true }, deadline).catch((error) => {
-      throw attributed(error, agent, request);
+    const plain = await this.#runRequest(agent, input, options);
+    const run = await recorded("call", plain, async () => {
+      const request = this.#withKey(plain, options);
+      const answer = await this.#transport.json<RunInfo>({ ...request, waits: true }, deadline).catch((error) => {
+        throw attributed(error, agent, request);
+      });
+      return completed(answer);
     });
     return (await outcome(run, agent)) as Output;
   }
@@ -162,9 +166,14 @@ export class Client {
   ): AsyncGenerator<Chunk> {
     checkOptions(options, `${CALLING} onReset onQuestion`, "stream");
     const deadline = new Deadline(`the stream of '${nameOf(agent)}'`, options, CALL_MS);
-    const request = await this.#runRequest(agent, input, options);
-    const run: { id?: string } = {};
-    const events = this.#transport.events(request, deadline, undefined, () => `${pathOf(run.id ?? "")}/events`);
+    const plain = await this.#runRequest(agent, input, options);
+    // A replay reads the same run again.
+    const run: { id?: string } = currentRecorder.find?.()
+      ? { id: await this.#start(agent, plain, options, deadline) }
+      : {};
+    const resumed = () => `${pathOf(run.id ?? "")}/events`;
+    const request = run.id ? { path: resumed() } : this.#withKey(plain, options);
+    const events = this.#transport.events(request, deadline, undefined, resumed);
     try {
       yield* chunksOf(this.#transport, events, run, deadline, options) as AsyncGenerator<Chunk>;
     } catch (error) {
@@ -181,11 +190,7 @@ export class Client {
     checkOptions(options, `${CALLING} ${START_FIELDS}`, "start");
     const deadline = new Deadline(`the start of '${nameOf(agent)}'`, options);
     const request = await this.#runRequest(agent, input, options);
-    const headers = { ...request.headers, Prefer: "respond-async" };
-    const run = await this.#transport.json<RunInfo>({ ...request, headers }, deadline).catch((error) => {
-      throw attributed(error, agent, request);
-    });
-    return new Run(this.#transport, run.id, agent);
+    return new Run(this.#transport, await this.#start(agent, request, options, deadline), agent);
   }
 
   /**
@@ -332,7 +337,7 @@ export class Client {
     return subscribe(this.#store, options) as AsyncGenerator<Event>;
   }
 
-  async #runRequest(agent: Named, input: unknown, options: StartOptions): Promise<Request> {
+  async #runRequest(agent: Named, input: unknown, options: StartOptions): Promise<RunRequest> {
     refuseInTurn(`a client cannot run '${nameOf(agent)}'`);
     const path = `/v1/agents/${segment(nameOf(agent), "an agent's name")}/run`;
     const fields = [`"input":${inputFor(agent, nameOf(agent), input)}`];
@@ -341,8 +346,22 @@ export class Client {
       fields.push(`"${name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)}":${encode(value, name)}`);
     }
     if (options.files !== undefined) fields.push(`"files":${JSON.stringify(await encodeFiles(options.files))}`);
+    return { path, body: `{${fields.join(",")}}` };
+  }
+
+  #start(agent: Named, plain: RunRequest, options: CallOptions, deadline: Deadline): Promise<string> {
+    return recorded("start", plain, async () => {
+      const request = this.#withKey(plain, options);
+      const headers = { ...request.headers, Prefer: "respond-async" };
+      const run = await this.#transport.json<RunInfo>({ ...request, headers }, deadline).catch((error) => {
+        throw attributed(error, agent, request);
+      });
+      return run.id;
+    });
+  }
+
+  #withKey({ path, body }: RunRequest, options: CallOptions): Request {
     const prefix = this.#prefixes.of(path, options.session);
-    const body = `{${fields.join(",")}}`;
     const derived = options.idempotencyKey === undefined ? derivedKey(path, body) : undefined;
     const headers = { "Idempotency-Key": derived?.key ?? idempotencyKey(options.idempotencyKey, prefix) };
     const onHeaders = (answer: Headers) => this.#prefixes.note(path, answer);
@@ -350,6 +369,7 @@ export class Client {
   }
 }
 
+type RunRequest = { path: string; body: string };
 type Named = string | { readonly name: string };
 
 const nameOf = (agent: Named) => (typeof agent === "string" ? agent : agent?.name);

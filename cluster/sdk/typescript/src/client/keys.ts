@@ -40,10 +40,34 @@ interface CurrentRun {
   readonly unsent: { add(call: object): void; delete(call: object): void };
 }
 
+/** A request that a replay must not send again. */
+export interface ClientCall {
+  name: string;
+  /** What it acts on, such as a route. */
+  target: string;
+  content: string | Uint8Array;
+  send(): Promise<unknown>;
+  isEffect: boolean;
+}
+
 /** The worker sets these. The client also runs in browsers, so it cannot find the current step or turn itself. */
 export const currentStep: Partial<KeySource> = {};
 export const currentTurn: { find?: () => CurrentTurn | undefined } = {};
 export const currentRun: { find?: () => CurrentRun | undefined } = {};
+/** Finds none inside a step or a turn, or in an ephemeral run. */
+export const currentRecorder: { find?: () => { record(call: ClientCall): Promise<unknown> } | undefined } = {};
+
+/** Calls `send`, as a step if a replay would call it again. */
+export function recorded<T>(
+  name: string,
+  request: { path: string; body?: unknown },
+  send: () => Promise<T>,
+  isEffect = true,
+): Promise<T> {
+  const { path: target, body } = request;
+  const content = typeof body === "string" || body instanceof Uint8Array ? body : "";
+  return (currentRecorder.find?.()?.record({ name, target, content, send, isEffect }) ?? send()) as Promise<T>;
+}
 
 /** The key for a request without one, in a step or in an actor's turn. */
 export function derivedKey(path: string, body: string, delay?: string): DerivedKey | undefined {

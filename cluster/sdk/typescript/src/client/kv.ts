@@ -3,7 +3,7 @@
 import { MeshError, sdkError } from "../errors.ts";
 import { checkOptions } from "../worker/options.ts";
 import { Deadline, type WaitOptions } from "./deadline.ts";
-import { idempotencyKey } from "./keys.ts";
+import { idempotencyKey, recorded } from "./keys.ts";
 import { bytesOf, contentOf, hasWildcard, type Row, type Store, textOf } from "./store.ts";
 import { segment } from "./transport.ts";
 
@@ -78,7 +78,8 @@ export class KVStore {
   async update(key: string, change: (value: string) => unknown, options: WaitOptions = {}): Promise<number> {
     const deadline = new Deadline(`the update of '${key}'`, options);
     for (let conflicts = 0; ; conflicts++) {
-      const { value, revision } = await this.entry(key, options);
+      // With the same value, a replay asks for the same write.
+      const { value, revision } = await recorded("kv.read", { path: key }, () => this.entry(key, options), false);
       const changed = await change(textOf(value));
       if (changed === undefined) throw new TypeError("the function of kv.update returns the new value");
       try {
@@ -172,6 +173,7 @@ export class KVStore {
     };
     const path = pathOf(key) + (options.revision === undefined ? "" : `?revision=${options.revision}`);
     return this.#store.write(
+      body ? "kv.put" : "kv.delete",
       `the write of '${key}'`,
       { method: body ? "PUT" : "DELETE", path, body, headers },
       options,

@@ -4,7 +4,7 @@ import { encode, exact } from "../values.ts";
 import { checkOptions } from "../worker/options.ts";
 import { ChunkFilter, sequenceError } from "./chunks.ts";
 import { Deadline, type WaitOptions } from "./deadline.ts";
-import { derivedKey, idempotencyKey } from "./keys.ts";
+import { derivedKey, idempotencyKey, recorded } from "./keys.ts";
 import { segment, type Transport, withQuery } from "./transport.ts";
 import type { AgentInfo, Question, RetryPreview, RunEvent, RunInfo, StepDetail } from "./types.ts";
 import { Workspace } from "./workspace.ts";
@@ -118,10 +118,10 @@ export class Run<Output = unknown, Chunk = unknown> {
 
   /** Waits until the run has ended, also while it needs input. Returns its output, or throws its error. */
   async result(options: WaitOptions = {}): Promise<Output> {
-    return outcome(
-      await settle(this.#transport, this.id, this.#deadline(options, [], Infinity), false),
-      this.#agent,
-    ) as Output;
+    const deadline = this.#deadline(options, [], Infinity);
+    const read = async () => completed(await settle(this.#transport, this.id, deadline, false));
+    // The run may have expired when its caller is replayed.
+    return outcome(await recorded("result", { path: this.#path }, read, false), this.#agent) as Output;
   }
 
   /** The events of the run and its children, until it ends. The stream survives the loss of a node. */
@@ -155,9 +155,11 @@ export class Run<Output = unknown, Chunk = unknown> {
     const deadline = this.#deadline(options, ["idempotencyKey"]);
     const path = `${this.#path}/signals/${segment(name, "a signal's name")}`;
     const body = `{"input":${encode(input, `the signal '${name}'`)}}`;
-    const derived = options.idempotencyKey === undefined ? derivedKey(path, body) : undefined;
-    const headers = { "Idempotency-Key": derived?.key ?? idempotencyKey(options.idempotencyKey) };
-    await this.#transport.json({ method: "POST", path, body, headers, onRefusal: derived?.giveBack }, deadline);
+    await recorded("signal", { path, body }, async () => {
+      const derived = options.idempotencyKey === undefined ? derivedKey(path, body) : undefined;
+      const headers = { "Idempotency-Key": derived?.key ?? idempotencyKey(options.idempotencyKey) };
+      await this.#transport.json({ method: "POST", path, body, headers, onRefusal: derived?.giveBack }, deadline);
+    });
   }
 
   /** What `retry` with these options would repeat, and which steps a person must settle. It changes nothing. */
@@ -178,21 +180,23 @@ export class Run<Output = unknown, Chunk = unknown> {
     for (const [key, each] of Object.entries(settle ?? {})) checkSettlement(key, each);
     const body = encode({ from, accept_changes: acceptChanges, settle, match_by_input: matchByInput }, "the retry");
     const request = { method: "POST", path: `${this.#path}/retry`, body, once: true } as const;
-    return new Run(this.#transport, (await this.#transport.json<RunInfo>(request, deadline)).id, this.#agent);
+    return new Run(
+      this.#transport,
+      (await this.#transport.change<RunInfo>("retry", request, deadline)).id,
+      this.#agent,
+    );
   }
 
   /** Cancels the run and its children, and waits until it has ended. */
   async cancel(options: WaitOptions = {}): Promise<RunInfo<Output>> {
     return this.#typed(
-      await this.#transport.json({ method: "POST", path: `${this.#path}/cancel` }, this.#deadline(options)),
+      await this.#transport.change("cancel", { method: "POST", path: `${this.#path}/cancel` }, this.#deadline(options)),
     );
   }
 
   /** Deletes a run that has ended, with its children. */
   async delete(options: WaitOptions = {}): Promise<void> {
-    await this.#transport.request({ method: "DELETE", path: this.#path }, this.#deadline(options), (done) =>
-      done.text(),
-    );
+    await this.#transport.remove("delete", { method: "DELETE", path: this.#path }, this.#deadline(options));
   }
 
   async #typed(run: RunInfo): Promise<RunInfo<Output>> {
@@ -252,7 +256,18 @@ function resume(transport: Transport, id: string, answer: unknown, options: Resu
   const fields = JSON.stringify({ question: question ?? null, by: options.by, comment: options.comment });
   const body = `{"input":${encode(answer, "the answer")},${fields.slice(1)}`;
   // Sent twice without a question's id, it could answer the next question too.
-  return transport.json<RunInfo>({ method: "POST", path: `${pathOf(id)}/resume`, body, once: !question }, deadline);
+  return transport.change<RunInfo>(
+    "resume",
+    { method: "POST", path: `${pathOf(id)}/resume`, body, once: !question },
+    deadline,
+  );
+}
+
+/** @internal What `outcome` needs of a run that has completed. For any other run it throws the error. */
+export function completed(run: RunInfo): RunInfo {
+  const { id, agent, status, output } = run;
+  if (status !== "completed") outcome(run);
+  return { id, agent, status, output } as RunInfo;
 }
 
 /** @internal The output of a run that has ended or needs input. Throws its error. */

@@ -46,7 +46,8 @@ export class Session {
   /** Sets the title, and returns it. Null restores the default, which is the start of the first message. */
   async rename(title: string | null, options: WaitOptions = {}): Promise<string | null> {
     const request = { method: "PATCH", path: this.#route(""), body: encode({ title }, "the title") } as const;
-    return (await this.#transport.json<{ title: string | null }>(request, this.#deadline(options))).title;
+    return (await this.#transport.change<{ title: string | null }>("session.rename", request, this.#deadline(options)))
+      .title;
   }
 
   /**
@@ -66,7 +67,7 @@ export class Session {
       ...(keepFiles && { keep_files: keepFiles }),
     };
     const [path, body] = [this.#route("/rewind"), encode(fields, "the message's id")];
-    return this.#transport.json({ method: "POST", path, body, once: true }, deadline);
+    return this.#transport.change("session.rewind", { method: "POST", path, body, once: true }, deadline);
   }
 
   /** A handle to the files that the session's runs work on. It makes no request. */
@@ -78,7 +79,7 @@ export class Session {
   async delete(options: WaitOptions & { runs?: boolean } = {}): Promise<void> {
     const deadline = this.#deadline(options, " runs", 300_000);
     const path = this.#route("", { runs: options.runs === false ? "false" : "true" });
-    await this.#transport.request({ method: "DELETE", path, waits: true }, deadline, (done) => done.text());
+    await this.#transport.remove("session.delete", { method: "DELETE", path, waits: true }, deadline);
   }
 
   #route(rest: string, query: Record<string, string | undefined> = {}): string {

@@ -2,6 +2,7 @@
 
 import { encode } from "../values.ts";
 import { Deadline, type WaitOptions } from "./deadline.ts";
+import { recorded } from "./keys.ts";
 import type { Request, Transport } from "./transport.ts";
 
 /** An entry or a message as the node sends it. A value of more than 8 KiB is not in its entry. */
@@ -38,8 +39,12 @@ export class Store {
   }
 
   /** Returns the text of the answer. */
-  async write(what: string, request: Request, options: WaitOptions): Promise<string> {
+  async write(name: string, what: string, request: Request, options: WaitOptions): Promise<string> {
     const deadline = new Deadline(what, options);
+    return await recorded(name, request, () => this.#write(request, deadline));
+  }
+
+  async #write(request: Request, deadline: Deadline): Promise<string> {
     if (this.#opening.size > 0) {
       const { promise, resolve } = Promise.withResolvers<void>();
       await deadline.watch(Promise.race([Promise.all(this.#opening), promise]), OPENING_MS, () => resolve());

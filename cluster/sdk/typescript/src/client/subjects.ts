@@ -40,7 +40,12 @@ export async function publish(store: Store, subject: string, payload: unknown, o
   // The value of an HTTP header is ASCII.
   const escaped = (letter: string) => `\\u${letter.charCodeAt(0).toString(16).padStart(4, "0")}`;
   const headers = { "Meshnode-Headers": JSON.stringify({ ...own, ...options.headers }).replace(/[^ -~]/g, escaped) };
-  await store.write(what, { method: "POST", path, body: bytesOf(payload, what), headers, once: true }, options);
+  await store.write(
+    "publish",
+    what,
+    { method: "POST", path, body: bytesOf(payload, what), headers, once: true },
+    options,
+  );
 }
 
 export async function* subscribe(store: Store, options: SubscribeOptions): AsyncGenerator<unknown> {

@@ -5,6 +5,7 @@ import { connectionHint, findNodes, NO_NODE_HINT, type NodeAddress, type NodeOpt
 import { decode } from "../values.ts";
 import type { Deadline } from "./deadline.ts";
 import { fetchFrom, isStream } from "./fetch.ts";
+import { recorded } from "./keys.ts";
 import type { RenewedToken } from "./token.ts";
 import type { RunEvent } from "./types.ts";
 
@@ -74,6 +75,16 @@ export class Transport {
       const message = `${this.#nodes[0]?.url} did not answer with JSON: ${text.slice(0, 200)}`;
       throw sdkError("mesh_error", message, { hint: "check that this is the URL of a node" });
     }
+  }
+
+  /** Like `json`, for a request that changes something. No replay of a run sends it again. */
+  change<T>(name: string, request: Request, deadline: Deadline): Promise<T> {
+    return recorded(name, request, () => this.json<T>(request, deadline));
+  }
+
+  /** Like `change`, for a response without content. */
+  async remove(name: string, request: Request, deadline: Deadline): Promise<void> {
+    await recorded(name, request, () => this.request(request, deadline, (response) => response.text()));
   }
 
   /** What `read` makes of a successful response. */

@@ -1,3 +1,4 @@
+import { recorded } from "./keys.ts";
 import { isPlainObject } from "../values.ts";
 import { checkOptions, text } from "../worker/options.ts";
 import { Deadline, type WaitOptions } from "./deadline.ts";
@@ -166,21 +167,23 @@ export async function upload<Result>(
   files: PutFiles,
   deadline: Deadline,
 ): Promise<Result> {
-  const archive = isStream(files) ? files : writeArchive(membersOf(files));
-  // A refusal in the middle of an upload may arrive only as a closed connection.
-  await transport.json({ method: "PUT", path: withQuery(path, { ...query, dry_run: "true" }) }, deadline);
-  let failure: unknown;
-  async function* body() {
-    try {
-      yield* archive;
-    } catch (error) {
-      failure = error;
-      throw error;
+  return await recorded("workspace.put", { path: withQuery(path, { ...query, if_revision: undefined }) }, async () => {
+    const archive = isStream(files) ? files : writeArchive(membersOf(files));
+    // A refusal in the middle of an upload may arrive only as a closed connection.
+    await transport.json({ method: "PUT", path: withQuery(path, { ...query, dry_run: "true" }) }, deadline);
+    let failure: unknown;
+    async function* body() {
+      try {
+        yield* archive;
+      } catch (error) {
+        failure = error;
+        throw error;
+      }
     }
-  }
-  const request = { method: "PUT", path: withQuery(path, query), body: body(), once: true } as const;
-  return transport.json<Result>(request, deadline).catch((error) => {
-    throw error?.code === "connection_failed" ? (failure ?? error) : error;
+    const request = { method: "PUT", path: withQuery(path, query), body: body(), once: true } as const;
+    return transport.json<Result>(request, deadline).catch((error) => {
+      throw error?.code === "connection_failed" ? (failure ?? error) : error;
+    });
   });
 }
 

@@ -1,10 +1,11 @@
 // One execution of a run: calls the agent's function, and matches the node's answers to its requests.
 
 import { setImmediate } from "node:timers";
-import { currentRun } from "../client/keys.ts";
+import { currentRecorder, currentRun } from "../client/keys.ts";
 import { fromActor, fromWire, MeshError } from "../errors.ts";
 import { checkJson, exact } from "../values.ts";
 import "./combinators.ts";
+import { ClientCalls } from "./client-calls.ts";
 import { Context } from "./context.ts";
 import type { Definition } from "./definition.ts";
 import { clipped, type Fields, type Frame, type Link, type Outcome, type RunFrame, type Usage } from "./frames.ts";
@@ -23,6 +24,9 @@ import { Undo } from "./undo.ts";
 import { UnsentCalls } from "./unsent-calls.ts";
 import { CLEANUP_MS, Unwinding } from "./unwinding.ts";
 
+const BEAT_MS = 100;
+/** The node waits for 60 s. */
+const LINGER_MS = 65_000;
 const UNSURE =
   "the retry cannot tell whether this concurrent step has the same item as before. If it has, retry with " +
   "--accept-changes. For new runs, give the step its item as the option `input`";
@@ -32,6 +36,13 @@ currentRun.find = () => {
   if (!scope || scope.execution.isOver) return undefined;
   const { frame, unsent } = scope.execution;
   return { isReplayable: !scope.step && !frame.ephemeral, unsent };
+};
+
+currentRecorder.find = () => {
+  const scope = place.getStore()?.scope;
+  return scope && !scope.step && !scope.execution.frame.ephemeral
+    ? (scope.execution as Execution).clientCalls
+    : undefined;
 };
 
 export class Execution implements Host<Scope> {
@@ -45,6 +56,7 @@ export class Execution implements Host<Scope> {
   readonly onceGuard: OnceGuard<Scope> = new OnceGuard(this);
   readonly unawaited = new Unawaited((message) => this.warn(message));
   readonly unsent = new UnsentCalls();
+  readonly clientCalls: ClientCalls;
   /** The usage that belongs to no step. */
   usage: Usage | undefined;
   /** The function gets no more outcomes, and the node hears no more of it. */
@@ -75,6 +87,7 @@ export class Execution implements Host<Scope> {
     this.root = new Scope(this, "");
     this.undo = frame.undo && new Undo(this, frame.undo);
     this.#grant = new Grant(frame);
+    this.clientCalls = new ClientCalls(this);
   }
 
   get signal(): AbortSignal {
@@ -108,6 +121,7 @@ export class Execution implements Host<Scope> {
     const input = await parse(definition.input, given, what("the input"), "invalid_input", { memo });
     if (this.isOver) return;
     const context = new Context(this);
+    this.clientCalls.begin();
     if (!this.frame.ephemeral) {
       root.changes.watch(input, "the run's input");
       root.changes.watch(context.context, "ctx.context");
@@ -205,6 +219,7 @@ export class Execution implements Host<Scope> {
   /** Sends a request, or begins its step under the grant. */
   send(request: Request): void {
     const { key, fields, scope, step } = request;
+    this.clientCalls.noteAsked(key);
     if (fields.once && step && scope.step && !this.undo && !this.journal.has(key)) {
       this.onceGuard.admit(step, () => this.#send(request));
     } else {
@@ -322,6 +337,7 @@ export class Execution implements Host<Scope> {
     this.#write({ type: "finish", ...fields, usage: this.usage, clock: clock() });
     this.#hasEnded = true;
     this.#freeze();
+    this.clientCalls.end("finished");
     // The losers of races may hold something too, and so does a function that was replayed for an undo.
     // A forgotten chain has no handler, so a test runner or the process's own listener would get its rejection.
     if (this.undo || this.definition.unwind || !this.unawaited.hasForgotten) {
@@ -337,12 +353,18 @@ export class Execution implements Host<Scope> {
     const unwinds = isCanceled || this.definition.unwind;
     const working = [...this.#executing].filter(([step]) => unwinds || !step.isWaiting).map(([, ended]) => ended);
     this.#freeze();
+    this.clientCalls.end(isCanceled ? "canceled" : "suspended");
     if (unwinds) {
       const message = isCanceled ? "the run was canceled" : "the run has left this worker, and will be replayed";
       this.#unwinding.begin(() => new MeshError(isCanceled ? "canceled" : "suspended", message));
       if (this.#called) working.push(this.#called);
     }
-    if (working.length > 0) await within(CLEANUP_MS, Promise.all(working));
+    // While it gets `busy`, the node lets no other run take this one's place.
+    const isGated = this.frame.session != null || this.definition.contract.max_concurrency != null;
+    const lingers = isCanceled && isGated && this.frame.diagnostics;
+    const beat = lingers ? setInterval(() => this.#write({ type: "busy" }), BEAT_MS) : undefined;
+    if (working.length > 0) await within(lingers ? LINGER_MS : CLEANUP_MS, Promise.all(working));
+    clearInterval(beat);
     this.#write({ type: "stopped" });
     this.#onEnd();
   }

@@ -48,7 +48,7 @@ export class Grant {
   /** For a step that the journal does not know, beside `open` other requests. */
   allows(step: Fields, open: number): boolean {
     const grant = this.#run.grant;
-    if (!grant || step.once || step.undo) return false;
+    if (!grant || step.once || step.eager || step.undo) return false;
     if (grant.ask.includes(step.kind as string) || open >= grant.open_max) return false;
     return this.#after === this.barriers && clock() < this.#until;
   }

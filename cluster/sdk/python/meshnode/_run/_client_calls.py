@@ -1,0 +1,155 @@
+"""Records the requests that a run's function sends with a client outside its steps, so that no replay repeats them.
+
+To the function such a call is I/O. Its step has a branch of its own and no position, so it changes neither the keys nor
+the order of other steps, and a replay may leave it out. The keys are a format (docs/reference/worker-protocol.md,
+"Calls of a client").
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+from collections import deque
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+from .._derived_keys import deriving, digest
+from .._recording import ClientCall, current_recorder, is_recording
+from .._threads import blocked_loop, current_observer, on_loop, setting
+from ._execution import Execution
+from ._positions import CLIENT
+from ._scope import Scope, current_scope
+from ._steps import current_step, run_step
+
+_BLOCKED_SECONDS = 30
+_job_scope: contextvars.ContextVar[Scope | None] = contextvars.ContextVar("meshnode_job_scope", default=None)
+
+
+class ClientCalls:
+    """Those of one execution."""
+
+    def __init__(self, execution: Execution) -> None:
+        self._execution = execution
+        order = execution.frame.get("order", {})
+        keys, optional = (*order.get("ended", ()), *order.get("open", ())), set(order.get("optional", ()))
+        self._recorded = {key for key in keys if key.startswith(CLIENT)}
+        self._free = {key: None for key in keys if key in self._recorded}
+        """The recorded keys that no call has taken, the oldest first."""
+        self._taken: dict[str, str] = {}
+        """The key that each call has got, by the call's own."""
+        self._ahead = deque(key for key in keys if key not in self._recorded and key not in optional)
+        if self._recorded or (execution.order is None and execution.has_changed):
+            execution.skip(CLIENT)
+
+    @property
+    def is_recording(self) -> bool:
+        is_outside_steps = current_step.get() is None and _scope() is not None
+        return is_outside_steps and not self._execution.frame.get("ephemeral")
+
+    async def record(self, call: ClientCall) -> Any:
+        """Any thread's event loop may call it."""
+        execution, scope, loop = self._execution, _scope(), asyncio.get_running_loop()
+        assert scope is not None
+        if execution.is_stopped:
+            # A `finally` block also executes when the run parks, and again when the function ends.
+            if not execution.is_last or execution.undo is not None or execution.connection.is_check:
+                raise asyncio.CancelledError
+            return await call.send()
+        request = digest(call.name, call.target, call.content)[:16]
+        stem = f"{CLIENT}{call.name}.{request}.{digest(call.name, call.target, scope.prefix, str(scope.taken))[:12]}"
+        key = f"{stem}#{scope.count(stem)}"
+        if loop is not execution.loop and await self._is_loop_blocked():
+            if not self._is_past():
+                raise RuntimeError(
+                    f"the agent blocks its event loop while it waits for {call.name}, so that cannot be recorded, and "
+                    "each replay would repeat it; await the method of a Mesh instead, or call it in a step"
+                )
+            return await self._send_unrecorded(key, call.send)
+        with setting(current_scope, None), setting(current_observer, None):
+            taking = on_loop(execution.loop, lambda: self._take(key, call, lambda: on_loop(loop, call.send)))
+            task = contextvars.copy_context().run(loop.create_task, taking)
+        return await task
+
+    async def _is_loop_blocked(self) -> bool:
+        """An `async def` agent may wait for a `SyncClient`, or for a thread."""
+        if blocked_loop.get() is self._execution.loop:
+            return True
+        answer = contextvars.Context().run(asyncio.run_coroutine_threadsafe, asyncio.sleep(0), self._execution.loop)
+        return not (await asyncio.wait([asyncio.wrap_future(answer)], timeout=_BLOCKED_SECONDS))[0]
+
+    async def _take(self, own: str, call: ClientCall, send: Callable[[], Awaitable[Any]]) -> Any:
+        execution = self._execution
+        key = self._taken[own] = self._taken.get(own) or self._claim(own)
+        frame = execution.frame
+        is_strict = execution.has_changed or execution.undo or frame.get("earlier") or execution.connection.is_check
+        if is_strict and key not in self._recorded and self._is_past():
+            return await self._send_unrecorded(key, send)
+        sending: asyncio.Future[Any] | None = None
+
+        async def body() -> Any:
+            nonlocal sending
+            if (active := current_step.get()) is not None:
+                active.is_keyed = call.is_effect
+            with setting(current_scope, None):
+                sending = asyncio.ensure_future(send())
+            return await asyncio.shield(sending)
+
+        fields = {"kind": "step", "name": f"mesh.{call.name}", "digest": _parts(key)[0], "eager": call.is_effect}
+        scope = Scope(execution.handler.package, execution.timeouts)
+        step = asyncio.create_task(run_step(execution, scope, key, fields, body, keep_types=True))
+        try:
+            await asyncio.wait([step])
+            if step.cancelled() and execution.has_finished and execution.undo is None:
+                # The function has left this task behind, and the node takes no further step.
+                return await (sending or send())
+            return step.result()
+        finally:
+            for each in filter(None, (step, sending)):
+                each.cancel()
+                each.add_done_callback(lambda done: done.cancelled() or done.exception())
+
+    def _claim(self, own: str) -> str:
+        """A request may have the time in it, and changed code may send it at another place."""
+        key = own
+        if own not in self._free and self._is_past():
+            request, place = _parts(own)
+            key = next((each for each in self._free if f".{request}." in each or f".{place}#" in each), own)
+        if key in self._recorded and key not in self._free:  # Another call has taken this record.
+            key += "~again"
+        self._free.pop(key, None)
+        return key
+
+    def _is_past(self) -> bool:
+        """Whether an earlier execution has come further."""
+        if (order := self._execution.order) is None:
+            return self._execution.is_replaying
+        while self._ahead and (self._ahead[0] in order.asked or self._ahead[0].startswith(tuple(order.skipped))):
+            self._ahead.popleft()
+        return bool(self._ahead)
+
+    async def _send_unrecorded(self, key: str, send: Callable[[], Awaitable[Any]]) -> Any:
+        """Older code has passed this place without a record, and none can be added."""
+        with deriving(lambda: ("call", self._execution.frame["run"], key)), setting(current_scope, None):
+            return await send()
+
+
+def recording_job(job: Callable[[], Any]) -> Callable[[], Any]:
+    """For a thread of a pool, which inherits no context."""
+    if not is_recording():
+        return job
+    recorder, scope = current_recorder.get(), _scope()
+
+    def run() -> Any:
+        with setting(current_recorder, recorder), setting(_job_scope, scope):
+            return job()
+
+    return run
+
+
+def _scope() -> Scope | None:
+    return current_scope.get() or _job_scope.get()
+
+
+def _parts(key: str) -> list[str]:
+    """The digests of the request and of its place."""
+    return key.rpartition("#")[0].split(".")[-2:]
