@@ -62,7 +62,6 @@ enum MetricHelp {
         ("meshnode_messages_redelivered_total", "Messages retried after a failed turn."),
         ("meshnode_messages_expired_total", "Messages not run because their deadline had passed."),
         ("meshnode_messages_dead_lettered_total", "Messages that became dead letters."),
-        ("meshnode_dead_letters_dropped_total", "Old dead letters evicted by newer ones."),
         ("meshnode_mailbox_depth", "Messages queued on this node, including those being processed."),
         ("meshnode_mailbox_bytes", "Bytes of the messages queued on this node."),
         ("meshnode_replicas_damaged", "Replicas on this node that are stopped because their data cannot be read."),

@@ -8,10 +8,10 @@ struct DeadLettersCommand: AsyncParsableCommand {
         commandName: "deadletters", abstract: "List, replay or purge messages that could not be processed.",
         discussion: """
             A message becomes a dead letter when it has used all attempts of its actor's retry policy, or when three \
-            activations were lost before processing it. A caller that waits for the reply gets an error. Each \
-            partition keeps its newest 1000 dead letters. A message that nobody waits for also becomes a dead letter \
-            if its handler answers with an error that no retry rule matches. Each partition keeps another 1000 of those. \
-            The dead letters of actors with methods are never dropped: when they are full, the actor pauses.
+            activations were lost before processing it. A caller that waits for the reply gets an error. A message \
+            that nobody waits for also becomes a dead letter if its handler answers with an error that no retry rule \
+            matches. Dead letters are never dropped. A partition has room for 1000, and then an actor that would add \
+            one pauses.
             """,
         subcommands: [
             DeadLettersListCommand.self, DeadLettersShowCommand.self, DeadLettersReplayCommand.self,

@@ -14,8 +14,6 @@ public struct LeadTally: Hashable, Sendable {
     /// Consumed without a turn, because their deadline had passed.
     public var expired: UInt64 = 0
     public var deadLetters: UInt64 = 0
-    /// Old ones that gave way to younger.
-    public var deadLettersDropped: UInt64 = 0
     public var refused: [MeshError.Code: UInt64] = [:]
 
     public init() {}

@@ -201,7 +201,8 @@ final class LeadSlot {
     func endPause() {
         self.pausedUntil = Instant(nanoseconds: 0)
         self.failures = 0
-        self.unburied = nil
+        // Another try of any other handler could repeat an effect, so it takes an operator's request for this actor.
+        if self.kind.retry.isTransactional { self.unburied = nil }
     }
 
     func add(_ arrival: Arrival) {

@@ -31,7 +31,7 @@ extension PartitionLead {
             guard let message = slot.tail.body(of: next), message.envelope.message.isExpired(at: context.wall) else {
                 return next
             }
-            if slot.kind.retry.isTransactional, !message.envelope.isErrorHeard {
+            if slot.kind.retry.isTransactional || slot.unburied?.offset == next, !message.envelope.isErrorHeard {
                 let error = self.expired(path, accepted: .yes)
                 guard self.bury(message, of: path, error, over: state, at: context.now) else { return next }
                 continue

@@ -39,7 +39,7 @@ extension PartitionLead {
         case .answer where !source.envelope.isErrorHeard && !slot.kind.isSystem:
             // The handler works, so the actor neither pauses nor backs off.
             slot.failures = 0
-            self.fail(source, at: path, error, .unheardError, pause: .zero, isUnheardError: true, at: context.now)
+            self.keep(source, at: path, error, isUnheardError: true, over: state, at: context.now)
         case .answer:
             self.noteIfUnheard(error, about: source, at: path, into: &effects)
             self.commit(
@@ -51,7 +51,7 @@ extension PartitionLead {
             self.fail(source, at: path, error, .retry(after: wait, isError: isError), pause: pause, at: context.now)
         case .deadLetter(let pause):
             let told = error.afterLastAttempt("it was tried \(attempt) times and is a dead letter now")
-            self.fail(source, at: path, told, .deadLetter, pause: pause, at: context.now)
+            self.keep(source, at: path, told, isUnheardError: false, pause: pause, over: state, at: context.now)
         }
     }
 
@@ -121,19 +121,6 @@ extension PartitionLead {
         self.giveUp(message, of: path, error, .expired(wasTried: false))
     }
 
-    /// Makes a waiting message a dead letter, and tells its sender. Returns false, and pauses the actor, if the letter
-    /// must be kept and there is no room.
-    @discardableResult
-    mutating func bury(
-        _ message: MailboxTail.Waiting, of path: ActorPath, _ error: MeshError, over state: PartitionState,
-        at now: Instant
-    ) -> Bool {
-        let isKept = self.slots[path]?.kind.retry.isTransactional == true
-        guard !isKept || self.hasRoomForDeadLetter(of: path, over: state, at: now) else { return false }
-        self.giveUp(message, of: path, error, isKept ? .keptDeadLetter : .deadLetter)
-        return true
-    }
-
     /// The command of a failure; its sender, if it is an actor, is told by a message.
     mutating func command(of failure: PendingFailure, _ message: MailboxTail.Waiting) -> Failure {
         var token: FencingToken?
@@ -186,9 +173,8 @@ extension PartitionLead {
         case .retrying(let attempts):
             self.tally.retried += 1
             effects.put(.noted(.retried(failure.path, id, attempts: attempts, reason: failure.error.message)))
-        case .deadLetter(_, let dropped):
+        case .deadLetter:
             self.tally.deadLetters += 1
-            self.tally.deadLettersDropped += UInt64(dropped.count)
             self.tally.ended(.failed(failure.error))
             let (path, reason) = (failure.path, failure.error.reason)
             let note: LeadNote =

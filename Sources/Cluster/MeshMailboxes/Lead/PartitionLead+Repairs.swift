@@ -67,7 +67,9 @@ extension PartitionLead {
             return self.endRepair(of: path, with: .refused(error), into: &effects)
         }
         switch pending.repair {
-        case .retry: self.endRepair(of: path, with: .repaired, into: &effects)
+        case .retry:
+            slot.unburied = nil
+            self.endRepair(of: path, with: .repaired, into: &effects)
         case .patch(let changes, let version):
             // The turn brings a grant of its own, which fences any earlier activation.
             let expects = state.actor(path).map(\.token) ?? pending.expects

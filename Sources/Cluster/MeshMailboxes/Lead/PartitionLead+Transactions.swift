@@ -3,8 +3,6 @@ internal import MeshRaft
 
 // Failures of actors whose turns are transactions. A refusal is final, a fault is retried, and no message vanishes.
 extension PartitionLead {
-    private static let fullPause = Duration.seconds(5)
-
     mutating func failedTransaction(
         _ failure: FailureType, _ error: MeshError, _ message: MailboxTail.Waiting, attempt: Int, at path: ActorPath,
         over state: PartitionState, in context: LeadContext, into effects: inout Effects
@@ -16,7 +14,7 @@ extension PartitionLead {
         case .answer where envelope.isErrorHeard:
             let result = TurnResult(keys: slot.activation?.keys ?? 0)
             self.commit(result, .failed(error), of: source, at: path, in: context, into: &effects)
-        case .answer: self.keep(message, at: path, error, isUnheardError: true, over: state, at: context.now)
+        case .answer: self.keep(source, at: path, error, isUnheardError: true, over: state, at: context.now)
         // A caller learns the cause only if it gets the error before its deadline.
         case .retry(let pause)
         where !envelope.isAwaited || !envelope.message.isExpired(at: context.wall + UInt64(pause.milliseconds)):
@@ -25,49 +23,11 @@ extension PartitionLead {
         case .retry, .deadLetter:
             guard envelope.isAwaited else {
                 let told = error.afterLastAttempt("\(tried) and is a dead letter now")
-                return self.keep(message, at: path, told, isUnheardError: false, over: state, at: context.now)
+                return self.keep(source, at: path, told, isUnheardError: false, over: state, at: context.now)
             }
             let told = error.afterLastAttempt("\(tried) and has changed nothing")
             self.fail(source, at: path, told, .expired(wasTried: false), pause: .zero, at: context.now)
         }
-    }
-
-    private mutating func keep(
-        _ message: MailboxTail.Waiting, at path: ActorPath, _ error: MeshError, isUnheardError: Bool,
-        over state: PartitionState, at now: Instant
-    ) {
-        guard self.hasRoomForDeadLetter(of: path, over: state, at: now) else {
-            self.slots[path]?.isGivenBack = true
-            self.slots[path]?.unburied = (message.offset, error, isUnheardError)
-            return self.giveBack(message, at: path)
-        }
-        self.fail(
-            .waiting(message), at: path, error, .keptDeadLetter, pause: .zero, isUnheardError: isUnheardError, at: now)
-    }
-
-    /// A message that has found no room among the dead letters does not run again. Returns whether it is the next one.
-    mutating func buryIfUnburied(
-        _ next: MailboxOffset?, at path: ActorPath, over state: PartitionState, at now: Instant
-    )
-        -> Bool
-    {
-        guard let slot = self.slots[path], let unburied = slot.unburied, unburied.offset == next,
-            let message = slot.tail.body(of: unburied.offset)
-        else { return false }
-        guard self.hasRoomForDeadLetter(of: path, over: state, at: now) else { return true }
-        (slot.unburied, slot.obstacle) = (nil, nil)
-        self.withTail(of: path) { _ = $0.take(message.offset) }
-        self.keep(message, at: path, unburied.error, isUnheardError: unburied.isUnheardError, over: state, at: now)
-        return true
-    }
-
-    /// Pauses the actor if there is none.
-    mutating func hasRoomForDeadLetter(of path: ActorPath, over state: PartitionState, at now: Instant) -> Bool {
-        if state.deadLetters.hasRoomToKeep(for: path, by: state.rules) { return true }
-        self.slots[path]?.obstacle =
-            "the dead letters of \(self.partition) are full; replay or purge some with 'meshnode deadletters'"
-        if self.slots[path]?.pausedUntil.map({ $0 <= now }) ?? true { self.pause(path, until: now + Self.fullPause) }
-        return false
     }
 
     /// No worker could take the message. It waits, and neither this turn nor its grant counts against it.

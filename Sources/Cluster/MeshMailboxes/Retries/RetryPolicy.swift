@@ -60,7 +60,7 @@ public struct RetryPolicy: Hashable, Sendable {
         self.init([Rule([.fault, .crashed, .timeout, .hostLost], attemptsMax: attemptsMax, backoff: backoff)])
     }
 
-    /// A message that has failed has had no effect, so its key can be freed. No dead letter is dropped.
+    /// A message that has failed has had no effect, so its key can be freed.
     public var isTransactional: Bool { self.rules.first?.failures.first == .fault }
 
     /// After a message's failed attempt number `attempt`, counted from 1. Draws from `random` for the jitter alone, so

@@ -3,7 +3,7 @@ public import MeshCore
 
 /// A message that was given up, and why. Its body, an `Envelope`, lies apart, so that a list of them costs little.
 public struct DeadLetterRecord: Hashable, Sendable {
-    /// Letters of one quota never evict those of another.
+    /// Letters of one quota never evict those of another. New letters are `kept`; the others come from older releases.
     public enum Quota: UInt8, Sendable, CaseIterable {
         case standard = 0
         /// The handler answered with an error that no retry rule matched, and no sender waited for it. A handler can
@@ -72,7 +72,7 @@ public struct DeadLetterRecord: Hashable, Sendable {
     }
 }
 
-/// The index of a partition's dead letters. It keeps the newest, up to a number and a size.
+/// The index of a partition's dead letters.
 struct DeadLetterTable: Sendable {
     struct Entry: Sendable {
         var number: UInt64

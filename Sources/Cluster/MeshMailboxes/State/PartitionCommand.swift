@@ -105,9 +105,9 @@ public struct Failure: Hashable, Sendable {
         /// It stays where it is, and nobody tries it for so many milliseconds.
         /// With `isError`, the handler has answered with an error.
         case retry(after: UInt64, isError: Bool = false)
+        /// A dead letter that gives way to newer ones. Only the logs and the leaders of 0.7.0 and earlier have it.
         case deadLetter
-        /// The handler answered with an error, and no sender waits for it. The message becomes a dead letter under a
-        /// quota of its own.
+        /// Likewise, under a quota of its own. The handler answered with an error, and no sender waited for it.
         case unheardError
         /// A dead letter that never gives way to newer ones.
         case keptDeadLetter

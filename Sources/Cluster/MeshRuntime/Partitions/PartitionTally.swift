@@ -34,7 +34,6 @@ final class PartitionTally: Sendable {
         count(self.metrics.redelivered, \.retried)
         count(self.metrics.expired, \.expired)
         count(self.metrics.deadLetters, \.deadLetters)
-        count(self.metrics.deadLettersDropped, \.deadLettersDropped)
         for (code, now) in tally.refused {
             let then = before.refused[code] ?? 0
             if now > then { self.metrics.refused(code, by: Int64(clamping: now - then)) }

@@ -110,7 +110,7 @@ struct ActorStarter: SharedHandler {
 }
 
 extension RetryPolicy {
-    /// A start or an outcome outlasts a day's outage, and is then kept as a dead letter that no other evicts.
+    /// A start or an outcome outlasts a day's outage, and is then kept as a dead letter.
     static let forActorLinks = RetryPolicy(
         faultsUpTo: 1_000,
         backoff: Backoff(.exponential(thousandths: 2_000), first: .milliseconds(200), max: .seconds(90)))

@@ -35,7 +35,7 @@ import Testing
         self.runAll(group)
         #expect(group.ran == [1, 2])
         let letters = try self.letters(of: group)
-        #expect(letters.map(\.id) == [id(1)] && letters.map(\.quota) == [.unheardErrors])
+        #expect(letters.map(\.id) == [id(1)] && letters.map(\.quota) == [.kept])
         #expect(letters.first?.reason == "no_funds: too low" && letters.first?.failures == 1)
         #expect(group.record(of: actor)?.isBusy != true)
     }
@@ -73,19 +73,16 @@ import Testing
         #expect(try group.ran == [1] && self.letters(of: group).isEmpty)
     }
 
-    @Test("a flood of them evicts no other dead letter, and does not slow the retry of a crash") func flood() throws {
-        let crash = TurnReport.End.failed(.crashed, MeshError(.handlerFailed, "it died"))
-        let backoff = Backoff(.exponential(thousandths: 2000), first: .milliseconds(10), max: .seconds(30))
-        let group = self.group(TestKinds(retry: RetryPolicy([.init([.crashed], attemptsMax: 2, backoff: backoff)])))
-        let last = UInt64(PartitionRules().deadLettersMax) + 10
-        group.handler = { order, _ in [1, last].contains(order.envelope.message.id.low) ? crash : Self.error }
-        for number in 1...last {
-            group.send(number, to: "/inline/a")
-            group.settle()
-            if number == 1 || number == last { group.pass(.milliseconds(50)) }
+    @Test("a flood of them pauses the actor, and none is dropped", arguments: ["/inline/a", "/hosted/a"])
+    func flood(at actor: String) throws {
+        let group = self.group()
+        group.handler = { _, _ in Self.error }
+        let most = UInt64(PartitionRules().deadLettersMax)
+        for number in 1...most + 2 {
+            group.send(number, to: actor)
+            self.runAll(group)
         }
-        let letters = try self.letters(of: group)
-        #expect(letters.filter { $0.quota == .standard }.map(\.id) == [id(1), id(last)])
-        #expect(letters.filter { $0.quota == .unheardErrors }.map(\.id) == (10..<last).map(id))
+        #expect(try self.letters(of: group).map(\.id) == (1...most).map(id))
+        #expect(group.record(of: actor)?.count == 2)
     }
 }
