@@ -42,11 +42,12 @@ class Living(NodeCase):
     def records(self, *selection):
         return [json.loads(line) for line in self.cli("state", "export", *selection).splitlines()]
 
-    def test_an_unknown_member_gets_a_warning_and_the_turn_succeeds(self):
+    def test_an_unknown_member_fails_the_turn_which_commits_nothing(self):
         self.define("typo")
-        self.assertEqual(self.call("/typo/a", {"reply": 1, "sends": [], "timer": [], "State": 1}), 1)
         for wrong, right in (("sends", "send"), ("timer", "timers"), ("State", "state")):
-            self.wait_logged("/typo/a", f"unknown member '{wrong}'", f"did you mean '{right}'")
+            response = self.node.request("POST", "/v1/call/typo/a", json.dumps({"state": 1, wrong: []}))
+            self.assertIn(f"unknown member '{wrong}'; did you mean '{right}'?", response.json["error"]["message"])
+        self.assertIsNone(self.call("/typo/a", {"pid": True})[1])
 
     def test_reply_is_optional(self):
         self.define("silent")

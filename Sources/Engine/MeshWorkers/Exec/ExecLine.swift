@@ -138,19 +138,18 @@ public enum ExecLine {
     }
 
     /// The bytes of `reply` and `state` in `{"id":…,"reply":…,"state":…,"send":[…],"timers":[…]}`, as the program wrote them, and
-    /// what it wants to be sent and to be woken for. `warn` hears of unknown members.
+    /// what it wants to be sent and to be woken for.
     ///
     /// Only a line that does not name this message is a crash. Any other mistake fails the turn as `invalid_result`.
-    public static func answer(
-        in line: [UInt8], to id: String, retry: RetryPolicy? = nil, warn: (String) -> Void = { _ in }
-    ) throws(TurnFailure) -> Answer {
+    public static func answer(in line: [UInt8], to id: String, retry: RetryPolicy? = nil) throws(TurnFailure) -> Answer
+    {
         guard let all = jsonMembers(of: line) else {
             if self.names(id, line, LooseJSON.members(of: line)) { throw .answerIsNotJSON }
             throw .crashed("it wrote a line that is not a JSON object: \(self.quoted(line))")
         }
-        for name in all.keys.filter({ !self.knownMembers.contains($0) }).sorted() where self.names(id, line, all) {
+        if let name = all.keys.filter({ !self.knownMembers.contains($0) }).min(), self.names(id, line, all) {
             let guess = self.meant(by: name).map { "; did you mean '\($0)'?" } ?? ""
-            warn("ignored the unknown member '\(clipped(name, toBytes: 64))' of an answer\(guess)")
+            throw .invalidAnswer("it has an unknown member '\(printable(clipped(name, toBytes: 64)))'\(guess)")
         }
         return try self.answer(in: line, members: all, to: id, retry: retry)
     }

@@ -46,8 +46,7 @@ struct ExecProcess: ActorHandler, Sendable {
             if let reason = self.answers.reason { throw .gone(reason) }
             let before = state[Self.stateKey]
             try await self.write(ExecLine.request(envelope, as: messageTry, path: path, state: before))
-            let answer = try ExecLine.answer(
-                in: try await self.answers.next(), to: id, retry: self.retry, warn: self.log.warn)
+            let answer = try ExecLine.answer(in: try await self.answers.next(), to: id, retry: self.retry)
             self.log.forget()
             if let after = answer.state, after != before {
                 state[Self.stateKey] = after == Array("null".utf8) ? nil : after

@@ -13,12 +13,10 @@ final class ProgramLog: Sendable {
         var errorTail: [UInt8] = []
         var strayLine: String?
         var isErrorClosed = false
-        var warnings: Set<String> = []
     }
 
     private static let lineBytesMax = 4096
     private static let linesPerSecondMax = 100
-    private static let warningsMax = 32
     /// With the rest of a crash report, it must fit into the reason of a dead letter.
     private static let tailBytesMax = 240
 
@@ -68,12 +66,6 @@ final class ProgramLog: Sendable {
         self.logger.warning(
             "ignored a line on standard output that is no answer; write such output to standard error",
             metadata: ["line": "\(String(decoding: line.prefix(Self.lineBytesMax), as: UTF8.self))"])
-    }
-
-    /// Logs each text once.
-    func warn(_ text: String) {
-        let isNew = self.state.withLock { $0.warnings.count < Self.warningsMax && $0.warnings.insert(text).inserted }
-        if isNew { self.logger.warning("\(text)") }
     }
 
     /// What the program wrote before an answer does not explain a later crash.
