@@ -61,7 +61,10 @@ class Account(Actor[Wallet]):
         return run
 
     async def replied(self) -> None:
-        self.state.heard.append(self.ctx.reply)
+        if run := self.ctx.reply_run:
+            self.state.heard.append({"run": run, "size": len(await mesh.get_run(run).result())})
+        else:
+            self.state.heard.append(self.ctx.reply)
 
     async def failed(self) -> None:
         self.state.heard.append({"code": self.ctx.error.code, "run": self.ctx.error.details["run"]})

@@ -259,7 +259,7 @@ class Links(Bank, EvalCase):
         self.invoke("begin", agent="act", input=[{"returns": 100_000}])
         self.assertEqual(self.heard(2)[1], "y" * 100_000)
         run = self.invoke("begin", agent="act", input=[{"returns": 800_000}])
-        self.assertEqual(self.heard(3)[2], {"code": "too_large", "run": run})
+        self.assertEqual(self.heard(3)[2], {"run": run, "size": 800_000})
 
     def test_a_failure_and_a_cancel_go_to_on_error_and_a_retry_does_not_call_back(self) -> None:
         failed = self.invoke("begin", agent="act", input=[{"needs": self.name}])

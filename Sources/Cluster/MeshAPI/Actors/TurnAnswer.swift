@@ -115,8 +115,9 @@ extension TurnAnswer.Sending {
     fileprivate func letter(at wall: UInt64, trace: String, using random: inout some RandomNumberGenerator) -> Letter {
         let trace = self.trace ?? trace
         if let outcome = self.outcome {
-            return Letter(
-                self.path, Envelope(callback: self.body, outcome: outcome, id: MessageID(using: &random), trace: trace))
+            var envelope = Envelope(callback: self.body, outcome: outcome, id: MessageID(using: &random), trace: trace)
+            envelope.reference = self.reference
+            return Letter(self.path, envelope)
         }
         let start = self.start?.wall(at: wall)
         let deadline = self.life.map { added(wall, $0) } ?? (self.asks ? added(start ?? wall, TurnAnswer.askLife) : nil)

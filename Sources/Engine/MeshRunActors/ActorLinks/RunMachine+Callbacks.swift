@@ -6,7 +6,9 @@ package import MeshStore
 
 extension RunCallbacks {
     /// Sends nothing if the actor has no callback for this outcome.
-    package func send(_ outcome: Result<RawJSON, AgentError>, in turn: inout ActorTurn) {
+    ///
+    /// A `reference` is the id of a run whose output does not fit into the message.
+    package func send(_ outcome: Result<RawJSON, AgentError>, reference: String = "", in turn: inout ActorTurn) {
         guard let path = try? ActorPath(self.actor) else { return }
         let (call, sent): (String?, Outcome)
         switch outcome {
@@ -16,6 +18,7 @@ extension RunCallbacks {
         guard let call else { return }
         var sending = TurnAnswer.Sending(callback: Array(call.utf8), outcome: sent, to: path)
         sending.trace = self.trace
+        sending.reference = reference
         turn.answer.sendings.append(sending)
     }
 }
@@ -44,9 +47,7 @@ extension RunMachine {
             return self.turn.tell(SystemPath.relay(self.turn.runID), LargeOutput(blob: blob, to: callbacks))
         }
         self.turn.release(blob)
-        let problem = "the output has more than the \(RunCallbacks.outputBytesMax >> 10) KiB that on_reply can get"
-        RunWarning(at: nil, problem).add(to: &self.record.warnings)
-        let error = AgentError(.tooLarge, "the run has completed, but \(problem)", hint: "read it from the run")
-        callbacks.send(.failure(error), in: &self.turn)
+        let run = self.turn.runID
+        callbacks.send(.success(RawJSON(JSONValue.object(["run": .string(run)]))), reference: run, in: &self.turn)
     }
 }

@@ -10,6 +10,7 @@ struct TypedTurn: Decodable {
         var sender: String?
         var body: ExactJSON?
         var callback: ExactJSON?
+        var ref: String?
     }
 
     /// What the turn has done, apart from changing its state's fields.

@@ -37,9 +37,15 @@ public struct TypedActorContext<Actor: TypedActor>: Sendable {
         self.message.kind == "failure" ? AgentError(json: self.message.body ?? .null) : nil
     }
 
+    /// In an `onReply` callback: the id of the run, if its output is too large for ``reply(as:)``. Read it from that run.
+    public var replyRun: String? { self.message.kind == "reply" ? self.message.ref : nil }
+
     /// In an `onReply` callback: the reply of the actor, or the output of the run.
     public func reply<Value: Decodable>(as type: Value.Type = Value.self) throws -> Value {
         guard self.message.kind == "reply" else { throw self.mistake("only an onReply callback has a reply") }
+        if let run = self.replyRun {
+            throw self.mistake("the output of run \(run) is too large for a message; read it from the run in replyRun")
+        }
         return try convert(self.message.body ?? .null, code: .invalidOutput, as: "the reply")
     }
 

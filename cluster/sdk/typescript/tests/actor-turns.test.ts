@@ -231,6 +231,10 @@ test("callers reach only public methods, and timers and callbacks reach all", as
   }
   const callback = { $method: "heard", args: { amount: 2 } };
   assert.deepEqual((await deliver({ kind: "reply", callback, body: 9 })).answer.reply, [2, 9]);
+  const large = { kind: "reply", ref: "r1", body: { run: "r1" } };
+  assert.match((await deliver({ ...large, callback })).answer.error.message, /run r1 is too large/);
+  script = (ctx) => ctx.replyRun;
+  assert.equal((await deliver({ ...large, callback: { $method: "act" } })).answer.reply, "r1");
   const body = { code: "forbidden", message: "no" };
   assert.deepEqual((await deliver({ kind: "failure", callback, body })).answer.reply, [2, "forbidden"]);
   assert.deepEqual((await deliver({ kind: "failure", body: "expired" })).answer, { id: "m1" });

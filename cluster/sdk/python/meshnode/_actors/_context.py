@@ -108,7 +108,17 @@ class ActorContext:
         """In an `on_reply` callback: the actor's reply or the run's output, as JSON data."""
         if self.kind != "reply":
             raise RuntimeError(f"only an on_reply callback has ctx.reply, and this message's kind is '{self.kind}'")
+        if run := self.reply_run:
+            raise RuntimeError(f"the output of run {run} is too large for ctx.reply; read it from ctx.reply_run")
         return self.envelope.get("body")
+
+    @property
+    def reply_run(self) -> str | None:
+        """In an `on_reply` callback: the id of the run, if its output is too large for `reply`. Otherwise None.
+
+        output = await mesh.get_run(self.ctx.reply_run).result() if self.ctx.reply_run else self.ctx.reply
+        """
+        return self.ref if self.kind == "reply" and "callback" in self.envelope else None
 
     @property
     def error(self) -> MeshError:

@@ -19,6 +19,7 @@ export interface Envelope {
   sender?: string;
   body?: unknown;
   callback?: unknown;
+  ref?: string;
 }
 
 /** One delivery of a message, and what its method has asked for. */
@@ -100,7 +101,16 @@ export class ActorContext<State = Record<string, unknown>, Path extends string =
   /** In an `onReply` callback, the reply or the run's output. */
   get reply(): unknown {
     const { kind, body = null } = this.#turn.message;
+    if (this.replyRun) {
+      throw new RangeError(`the output of run ${this.replyRun} is too large for ctx.reply; read it from ctx.replyRun`);
+    }
     return kind === "reply" ? exact(body, `the reply for ${this.path}`) : undefined;
+  }
+
+  /** In an `onReply` callback, the id of the run if its output is too large for `reply`. Read it from that run. */
+  get replyRun(): string | undefined {
+    const { kind, ref } = this.#turn.message;
+    return kind === "reply" ? ref : undefined;
   }
 
   /** Makes calls of this actor's own methods, also the private ones. It takes the actor's definition for its types. */
