@@ -180,7 +180,13 @@ package final class Attempt: Sendable {
             case .finish(var end):
                 end.findings = try await self.findingsForParent(at: end)
                 await self.addEffects(to: &end)
-                let entries = try await SessionRun(self).entry(for: &end).map { [$0] } ?? []
+                let entries: [[UInt8]]
+                do {
+                    entries = try await SessionRun(self).entry(for: &end).map { [$0] } ?? []
+                } catch let refusal as WorkspaceHandover.Refusal {
+                    self.change { $0.results.finish(with: .failure(Secrets.redactor.redact(refusal.error))) }
+                    continue
+                }
                 let next = end.status == .completed ? self.state.withLock { $0.results.next } : nil
                 let caller = end.status == .completed && next == nil ? self.inbox.caller.withLock { $0 } : nil
                 if caller != nil { end.isHandedOver = true }

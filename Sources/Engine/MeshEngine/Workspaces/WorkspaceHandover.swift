@@ -8,6 +8,11 @@ internal import Synchronization
 
 /// Gives the session the files of a run that ends. Like the exchange, they come from the journal, so both agree.
 struct WorkspaceHandover {
+    /// The session cannot take the files of a function that has returned, so the run must fail.
+    struct Refusal: Error {
+        let error: AgentError
+    }
+
     private let attempt: Attempt
     private let gate: ActorPath
     /// What the run that this one retries has given to the session.
@@ -41,11 +46,19 @@ struct WorkspaceHandover {
         do { return try await self.add(state, history, writes: writes, to: &end) } catch let error as MeshError
             where [.tooLarge, .notFound].contains(error.code)
         {
-            await self.attempt.warn("the session has not got this run's files: \(error.message)")
+            try await self.report(AgentError(wrapping: error), at: end)
         } catch  where error is AgentError || error is DamagedSnapshot {
-            await self.attempt.warn("the session has not got this run's files: \(AgentError(wrapping: error).message)")
+            try await self.report(AgentError(wrapping: error), at: end)
         }
         return nil
+    }
+
+    /// A run that fails or is stopped keeps its own error.
+    private func report(_ cause: AgentError, at end: RunEnd) async throws {
+        var error = cause
+        error.message = "the session has not got this run's files: \(cause.message)"
+        if end.status == .completed, self.attempt.record.open?.stop == nil { throw Refusal(error: error) }
+        await self.attempt.warn(error.message)
     }
 
     private func add(_ state: Workspace.State, _ history: RunHistory, writes: [String: FileWrite], to end: inout RunEnd)
