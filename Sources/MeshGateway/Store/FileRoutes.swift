@@ -47,7 +47,8 @@ public struct FileRoutes: RouteGroup {
             return Response(status: .noContent)
         }
         routes.add(
-            .delete, root, label: "files", teams: .ownAgent, query: ["shared"], options: .uninterrupted, on: self.engine
+            .delete, root, label: "files", teams: .ownAgent, query: ["owner", "shared"], options: .uninterrupted,
+            on: self.engine
         ) {
             try await self.files($0).clear()
             return Response(status: .noContent)

@@ -279,9 +279,12 @@ extension Sessions {
         }
         guard own != common || self.caller.role != .invoker else {
             throw AccessError(
-                .forbidden, "the files of runs without a session are shared by all callers", hint: "name a session")
+                .forbidden, "an invoker cannot read the files of runs without a session", hint: "name a session")
         }
-        guard isShared else { return (own, nil, record) }
+        guard isShared else {
+            let isPerOwner = own == common && self.actors.mesh.supports(.currentFormats)
+            return (isPerOwner ? FileTable.path(of: scope.agent, owner: self.caller.id) : own, nil, record)
+        }
         if let shared { return (own, shared, record) }
         // Without a definition the namespace is unknown.
         let namespace = try self.service.definition(of: scope.agent).agent.contract.namespace

@@ -1772,8 +1772,10 @@ paths:
     delete:
       operationId: deleteFiles
       tags: [Store]
-      summary: Delete the files of runs without a session.
-      parameters: [{name: shared, in: query, schema: {type: boolean}, description: Deletes all shared files of the namespace.}]
+      summary: Delete the files of an owner's runs without a session.
+      parameters:
+        - {$ref: '#/components/parameters/Owner'}
+        - {name: shared, in: query, schema: {type: boolean}, description: Deletes all shared files of the namespace.}
       responses: {'204': {description: Done}, default: *error}
   /v1/agents/{name}/files/{path}:
     parameters: [{$ref: '#/components/parameters/Name'}, {$ref: '#/components/parameters/Rest'}]

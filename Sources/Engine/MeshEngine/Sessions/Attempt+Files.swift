@@ -40,7 +40,10 @@ extension Attempt {
 
     /// Checks the files that the function has changed, and stores the large ones. The run commits them when it completes.
     func prepareFiles(_ writes: [String: FileWrite]) async throws -> [FileChange] {
-        guard !writes.isEmpty, !self.service.settings.isEphemeral, let owner = self.record.filesOwner else { return [] }
+        guard !writes.isEmpty, !self.service.settings.isEphemeral else { return [] }
+        let isPerOwner = self.record.session == nil && self.actors.mesh.supports(.currentFormats)
+        guard let owner = self.record.ownFiles(isPerOwner: isPerOwner) else { return [] }
+        if isPerOwner { self.ownFiles.withLock { $0.useTableOfOwner() } }
         for (path, write) in writes {
             guard write.data == nil || 1...FileTable.pathBytesMax ~= path.utf8.count else {
                 throw AgentError(.invalidOutput, "a path below /state has 1 to \(FileTable.pathBytesMax) bytes")
@@ -53,8 +56,15 @@ extension Attempt {
             try await lent.keep(writes)
             return []
         }
-        let table = try await FileTable.read(at: owner, using: self.actors)
+        let writer = self.record.session == nil ? FileWriter(run: self.id, gate: owner, actors: self.actors) : nil
+        let table: FileTable
         var writes = writes
+        if let writer {
+            table = try await writer.awaitTurn()
+            writes = try await writer.merging(writes, into: table)
+        } else {
+            table = try await FileTable.read(at: owner, using: self.actors)
+        }
         var stored = table.files
         if try await self.writesToWorkspace(of: table) {
             let inWorkspace = writes.filter { WorkPath(inTable: $0.key) != nil }
@@ -79,9 +89,7 @@ extension Attempt {
             changes.append(FileChange(path: path, content: content))
         }
         guard JSON.encode(changes).count <= Self.changesMax.bytes else { throw tooMany }
-        if self.record.session == nil, !changes.isEmpty {
-            _ = try await self.actors.call(owner, GateActor.Command.expectFiles(run: self.id), as: Bool.self)
-        }
+        if changes.isEmpty { try await writer?.giveUpTurn() }
         return changes
     }
 }

@@ -36,7 +36,8 @@ struct SecretLosses {
             guard let files = try await attempt.actors.manifest(ifStored: snapshot) else { continue }
             try await self.compare(with: SnapshotDraft(files, using: attempt.actors))
         }
-        guard !attempt.record.hasLentWorkspace, let owner = attempt.record.filesOwner else { return }
+        let table = attempt.record.ownFiles(isPerOwner: attempt.actors.mesh.supports(.currentFormats))
+        guard !attempt.record.hasLentWorkspace, let owner = table else { return }
         try await self.compare(withTableAt: owner, using: attempt.actors)
     }
 

@@ -137,6 +137,8 @@ package struct RunEnd: Codable, Sendable {
     @Boxed package var findings: Findings? = nil
     /// Likewise, that the parent's attempt gets the output directly.
     package var isHandedOver: Bool?
+    /// Likewise, that `files` go to the files of the run's owner. It waits for the version gate.
+    package var isPerOwner: Bool?
     /// Likewise, the files that the session has from now on.
     @Boxed package var sessionFiles: SnapshotHold? = nil
     /// What has changed in a session's workspace after the run's last step.
@@ -171,7 +173,7 @@ package struct RunEnd: Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case status, output, outputStep, error, failedStep, blob, parentBlob, files, sessionBlob, findings, at
-        case isHandedOver, change, joined, sessionFiles, workspace, stopIndex, exact
+        case isHandedOver, change, joined, sessionFiles, workspace, stopIndex, exact, isPerOwner
     }
 }
 

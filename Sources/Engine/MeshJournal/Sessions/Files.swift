@@ -36,6 +36,8 @@ package struct FileTable: Codable, Sendable {
     /// With a conversation's entries they fit an actor's keys, and a turn can claim and release a blob for each.
     package static let countMax = 500
     package static let pathBytesMax = 255
+    /// A writer whose attempt is lost never sends its changes.
+    package static let writerMilliseconds: UInt64 = 60_000
     package static let key = "files"
     package static let holders = (files: "session", origin: "origin")
 
@@ -47,7 +49,7 @@ package struct FileTable: Codable, Sendable {
     package var origin: Snapshot?
     /// The name of the base that they began with.
     package var base: String?
-    /// The runs without a session whose changes are expected, and since when.
+    /// The runs without a session whose changes are expected, and since when. They take turns in that order.
     package var writers: [String: UInt64]?
 
     package init() {}
@@ -64,6 +66,11 @@ package struct FileTable: Codable, Sendable {
         self.files.isEmpty && self.volume == nil && self.snapshot?.root == nil && self.origin == nil && self.base == nil
     }
 
+    /// The `GateActor` for runs with neither a session nor a user. The admin token has the one that 0.7.0 gave to all.
+    package static func path(of agent: String, owner: String?) -> ActorPath {
+        owner.map { SystemPath.files(agent, "owner", digest($0)) } ?? SystemPath.files(agent)
+    }
+
     /// The id of a session's `SnapshotActor`.
     package static func store(ofSession path: ActorPath) -> String { digest("snapshots", path.description) }
 }
@@ -73,7 +80,13 @@ extension FileTable.File {
 }
 
 extension RunRecord {
-    /// The `GateActor` that has this run's files.
+    /// The `GateActor` that has this run's own files. With `isPerOwner`, each owner has its own in place of the agent's.
+    package func ownFiles(isPerOwner: Bool) -> ActorPath? {
+        guard isPerOwner, self.filesOwner == SystemPath.files(self.agent) else { return self.filesOwner }
+        return FileTable.path(of: self.agent, owner: self.owner)
+    }
+
+    /// The `GateActor` of this run's session or user, or else that of its agent.
     package var filesOwner: ActorPath? {
         guard self.session == nil else { return self.open?.gates.all.first?.actor }
         // An SDK that reports no source reads the agent's files, for every user.

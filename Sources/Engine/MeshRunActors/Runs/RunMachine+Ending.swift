@@ -79,7 +79,7 @@ extension RunMachine {
         end.stopIndex = (open.stop ?? open.undoing)?.stopIndex
         let effects = self.endUndo(&end)
         if let files = end.files, end.status == .completed, self.record.session == nil,
-            let owner = self.record.filesOwner
+            let owner = self.record.ownFiles(isPerOwner: end.isPerOwner == true)
         {
             self.turn.tell(owner, GateActor.Command.writeFiles(files, run: self.turn.runID))
         }
@@ -125,6 +125,7 @@ extension RunMachine {
         if end.outputStep != nil { end.output = nil }
         end.parentBlob = nil
         end.files = nil
+        end.isPerOwner = nil
         end.sessionBlob = nil
         end.findings = nil
         end.isHandedOver = nil

@@ -53,7 +53,7 @@ extension FileTable {
         return StoredBytes(data: turn.state["/" + path].map { Data($0) }, blob: file.blob)
     }
 
-    /// Deletions come first. A new file beyond the limit is dropped, which only concurrent runs can cause.
+    /// Deletions come first. A new file beyond the limit is dropped, which only the overlapping runs of 0.7.0 cause.
     static func apply(_ changes: [FileChange], in turn: inout ActorTurn) throws(MeshError) {
         guard !changes.isEmpty else { return }
         var table = try Self.load(turn)

@@ -4,8 +4,6 @@ internal import MeshStore
 
 extension FileTable {
     private static let writersMax = 256
-    /// A writer that is canceled or fails never sends its changes.
-    private static let writerMilliseconds: UInt64 = 60_000
     private static let writersTimer = "writers"
 
     static func changeWriters(adding new: String? = nil, removing old: String? = nil, in turn: inout ActorTurn)
@@ -15,7 +13,10 @@ extension FileTable {
         guard new != nil || table.writers != nil else { return }
         let now = turn.now
         var writers = (table.writers ?? [:]).filter { $0.key != old && now < $0.value + Self.writerMilliseconds }
-        if let new, SystemPath.isSegment(new), writers.count < Self.writersMax { writers[new] = now }
+        if let new, SystemPath.isSegment(new), writers.count < Self.writersMax {
+            // The times are the order of the turns, so no two are equal.
+            writers[new] = max(now, (writers.values.max() ?? 0) + 1)
+        }
         table.writers = writers.isEmpty ? nil : writers
         table.save(in: &turn)
         guard !writers.isEmpty else { return turn.cancelTimer(Self.writersTimer) }

@@ -7,10 +7,17 @@ package struct FileWrite: Codable, Sendable {
     package var data: Data?
     /// The worker's own order among the writes of concurrent steps.
     package var order: Int?
+    /// The `base(of:)` what the run has read before it wrote. Nil if it has not looked at the file.
+    package var base: String?
+    /// The number of bytes at the end of `data` that the run has appended, if it has changed nothing else.
+    package var appended: Int?
 
     package init(data: Data?) { self.data = data }
 
-    private enum CodingKeys: String, CodingKey { case data, order }
+    private enum CodingKeys: String, CodingKey { case data, order, base, appended }
+
+    /// Empty for a missing file.
+    package static func base(of content: [UInt8]?) -> String { content.map { SHA256.digest(of: [$0]) } ?? "" }
 }
 
 /// An error as frames have it.

@@ -1,13 +1,14 @@
 internal import MeshAPI
 
-/// The files of a run's session, or else those of its agent. Paths are relative to `/state`, or begin with it.
+/// The files of a run's session, or else those of its user or owner. Paths are relative to `/state`, or begin with it.
 ///
 /// ```swift
 /// let notes = try await run.state.text("notes.txt") ?? ""
 /// try run.state.write(notes + fact + "\n", to: "notes.txt")
 /// ```
 ///
-/// A run's changes are stored together when it completes. What a step writes is recorded with the step. In one process
+/// A run's changes are stored together when it completes. What a step writes is recorded with the step. Without a session,
+/// the run fails with `conflict` if another run has changed a file between this one's read and its write. In one process
 /// there are no files, and a change throws `unsupported`.
 public struct StateFiles: Sendable {
     private static let pathBytesMax = 255

@@ -12,6 +12,10 @@ struct StateChanges {
 
     /// As the next frame would have them. `order` counts the recorded steps that have changed the file.
     private(set) var files: [String: FileWrite] = [:]
+    /// What the execution has read. With it, the node refuses a write that would undo another run's.
+    private var bases: [String: String] = [:]
+
+    mutating func noteRead(of path: String, base: String) { self.bases[path] = base }
 
     mutating func set(_ path: String, to data: Data?) throws(AgentError) {
         let others = self.files.reduce(0) { $0 + ($1.key == path ? 0 : $1.value.data?.count ?? 0) }
@@ -19,7 +23,9 @@ struct StateChanges {
             throw AgentError(
                 .tooLarge, "the files that one run writes have at most \(AgentLimits.valueBytesMax >> 20) MiB together")
         }
-        self.files[path, default: FileWrite(data: nil)].data = data
+        var write = self.files[path] ?? FileWrite(data: nil)
+        (write.data, write.base) = (data, write.base ?? self.bases[path])
+        self.files[path] = write
     }
 
     /// For the `end` frame of a step that has changed these paths.
@@ -54,6 +60,15 @@ extension WorkerRun {
 
     func stateFile(_ path: String) async throws -> [UInt8]? {
         if let change = self.state.withLock({ $0.changes.files[path] }) { return change.data.map(Array.init) }
+        let content = try await self.storedFile(path)
+        // The runs of a session do not overlap.
+        guard self.session == nil else { return content }
+        let base = FileWrite.base(of: content)
+        self.state.withLock { $0.changes.noteRead(of: path, base: base) }
+        return content
+    }
+
+    private func storedFile(_ path: String) async throws -> [UInt8]? {
         let request = NodeAPI.Request("GET", self.stateRoute("/" + percentEncoded(path)))
         do {
             return try await self.lookUp {

@@ -12,6 +12,7 @@ struct AttemptFiles {
     private var lastChange: WorkspaceChange?
     /// The changes to the table of files.
     private var changes: [FileChange] = []
+    private var isPerOwner = false
 
     /// Returns the workspace that all branches use, which is the first that was opened.
     mutating func open(_ new: Workspace.Shared) -> Workspace.Shared {
@@ -22,10 +23,12 @@ struct AttemptFiles {
     mutating func keep(forWorkspace writes: [String: FileWrite]) { self.lastWrites = writes }
     mutating func keep(forParent change: WorkspaceChange) { self.lastChange = change }
     mutating func keep(forTable changes: [FileChange]) { self.changes = changes }
+    mutating func useTableOfOwner() { self.isPerOwner = true }
 
     /// Adds the changes that a run commits when it completes.
     func add(to end: inout RunEnd) {
         end.files = self.changes.isEmpty ? nil : self.changes
+        end.isPerOwner = self.isPerOwner && end.files != nil ? true : nil
         end.workspace = self.lastChange
     }
 }

@@ -16,9 +16,10 @@ from datetime import datetime
 from typing import Any
 
 from .. import _threads
+from .._derived_keys import digest
 from .._errors import MeshError, NotFound
 from .._network._http import Response, Transport, segment
-from ._tree import File, OpenFile, Steps, Tree, ancestors, check_name, failure
+from ._tree import File, OpenFile, Steps, Tree, ancestors, check_name, failure, only_appends
 
 #: Tells the node that the worker follows `workspace` in a `run` frame, and takes the list of applied writes.
 FEATURE = "workspace"
@@ -75,7 +76,8 @@ class _OwnFile(OpenFile):
     def will_change(self, size: int) -> None:
         if (path := self.path_in(self._files.table)) is not None:
             here = view_here()
-            self._files.change(path, here.steps if here and here.files is self._files else (), size)
+            kept = len(self.data) if only_appends(self.mode) and size >= len(self.data) else None
+            self._files.change(path, here.steps if here and here.files is self._files else (), size, kept)
 
 
 class _Table(dict[str, File]):
@@ -133,6 +135,10 @@ class Files(Tree):
         self._changed: dict[str, Steps] = {}
         """The writes that the node has not applied, each with the steps around it that are not recorded yet."""
         self._orders: dict[str, int] = {}
+        self._bases: dict[str, str] = {}
+        """The digest of each stored file that was read, or "" if it was missing. A write replaces only that content."""
+        self._kept: dict[str, int | None] = {}
+        """For each changed file, its size before the run's appends, or None if the run has done more than append."""
         self._step: str | None = None
         """The stored files are the run's workspace after this step, in every execution."""
         self._table_step: str | None = None
@@ -149,6 +155,11 @@ class Files(Tree):
     def can_join_workspace(self) -> bool:
         has_workspace = self.is_lent or self._run.get("session") is not None
         return has_workspace and not self.is_off and not self._run.get("ephemeral")
+
+    @property
+    def _may_overlap(self) -> bool:
+        """Other runs may change the files meanwhile."""
+        return not self.is_lent and self._run.get("session") is None
 
     def flush(self, step: set[str] | None = None) -> None:
         """Stores the shared files that the step, or else the run, has left open."""
@@ -193,7 +204,13 @@ class Files(Tree):
         return not path or path + "/" in self.table.directories
 
     def lookup(self, path: str) -> File | None:
-        return self.table.get(path)
+        if (file := self.table.get(path)) is None:
+            self._note_read(path, None)
+        return file
+
+    def _note_read(self, path: str, data: bytearray | None) -> None:
+        if self._may_overlap and path not in self._changed and path not in self._bases:
+            self._bases[path] = "" if data is None else digest(bytes(data))
 
     def children(self, path: str) -> dict[str, File | None]:
         prefix = path + "/" if path else ""
@@ -204,7 +221,12 @@ class Files(Tree):
         exists = path in self.table
         if "x" in mode and exists:
             raise failure(errno.EEXIST, path)
-        data = self.read(path) if "r" in mode or ("a" in mode and exists) else self.create(path, steps)
+        if not exists and "w" not in mode:
+            self._note_read(path, None)
+        if "r" in mode or ("a" in mode and exists):
+            data = self.read(path)
+        else:
+            data = self.create(path, steps, kept=0 if only_appends(mode) else None)
         self._open = self._open or weakref.WeakSet()
         self._open.add(file := _OwnFile(self, path, data, mode))
         return file
@@ -233,9 +255,10 @@ class Files(Tree):
         file = self.find(path)
         if file.data is None:
             file.data = bytearray(self._fetch(path).body if file.size else b"")
+        self._note_read(path, file.data)
         return file.data
 
-    def create(self, path: str, steps: Steps, data: bytearray | None = None) -> bytearray:
+    def create(self, path: str, steps: Steps, data: bytearray | None = None, kept: int | None = None) -> bytearray:
         """Replaces a file. Its directories need not exist."""
         if not path.endswith("/") and self.is_directory(path):
             raise failure(errno.EISDIR, path)
@@ -248,7 +271,7 @@ class Files(Tree):
             if len(self._changed.keys() & self.table.keys()) >= COUNT_MAX:
                 raise failure(errno.ENOSPC, path, f"a function writes at most {COUNT_MAX} files and directories")
         data = bytearray() if data is None else data
-        self.change(path, steps, len(data))
+        self.change(path, steps, len(data), kept)
         self.table.put(path, File(len(data), time.time(), data))
         return data
 
@@ -261,8 +284,8 @@ class Files(Tree):
         self.change(path, steps, 0)
         self.table.drop(path)
 
-    def change(self, path: str, steps: Steps, size: int) -> None:
-        """Notes that a file is about to have this size."""
+    def change(self, path: str, steps: Steps, size: int, kept: int | None = None) -> None:
+        """Notes that a file is about to have this size. For an append, `kept` is its present size."""
         self.check_may_write(path)
         table = self.table
         file = table.get(path)
@@ -275,6 +298,7 @@ class Files(Tree):
         if file:
             file.size, file.modified = size, time.time()
         self._changed[path] = steps
+        self._kept[path] = None if kept is None else self._kept.get(path, kept)
         for changed in steps:
             changed.add(path)
 
@@ -319,13 +343,17 @@ class Files(Tree):
                 writes[_WORKSPACE] = {"data": base64.b64encode(json.dumps([self._step, applied]).encode()).decode()}
             for path in writes:
                 self._orders[path] = self._orders.get(path, 0) + 1
-            return {"files": {path: {**write, "order": self._orders[path]} for path, write in writes.items()}}
+            return {
+                "files": {
+                    path: {**write, **self._basis(path), "order": self._orders[path]} for path, write in writes.items()
+                }
+            }
 
     def finish_fields(self) -> dict[str, Any]:
         if not self._changed:
             return {}
         with self.lock:
-            return {"files": {path: self._write(path) for path in self._changed}}
+            return {"files": {path: {**self._write(path), **self._basis(path)} for path in self._changed}}
 
     def replay(self, writes: Mapping[str, Mapping[str, Any]], view: View) -> None:
         """Applies what a recorded step wrote, except where a step that ended after it was replayed first."""
@@ -342,6 +370,9 @@ class Files(Tree):
                 if write["order"] < self._orders.get(path, 0):
                     continue
                 self._orders[path] = write["order"]
+                self._bases.pop(path, None)
+                if "base" in write:
+                    self._bases[path] = write["base"]
                 if write.get("data") is None:
                     self._drop(path, view.steps)
                     continue
@@ -351,10 +382,19 @@ class Files(Tree):
                 file.data[:] = base64.b64decode(write["data"])
                 file.size, file.modified = len(file.data), time.time()
                 self._changed[path] = view.steps
+                self._kept[path] = file.size - write["appended"] if "appended" in write else None
 
     def _write(self, path: str) -> dict[str, str]:
         file = None if self._table is None else self._table.get(path)
         return {} if file is None else {"data": base64.b64encode(file.data or b"").decode()}
+
+    def _basis(self, path: str) -> dict[str, str | int]:
+        """What the node needs to merge the write with those of overlapping runs, or to refuse it."""
+        basis: dict[str, str | int] = {"base": self._bases[path]} if path in self._bases else {}
+        file = None if self._table is None else self._table.get(path)
+        if self._may_overlap and file is not None and (kept := self._kept.get(path)) is not None:
+            basis["appended"] = len(file.data or b"") - kept
+        return basis
 
     def _fetch(self, path: str, first: str | None = None) -> Response:
         """Blocks, like a real file call. The caller may be on the event loop, so a thread makes the request."""

@@ -14,7 +14,7 @@ from collections import Counter
 from collections.abc import Iterator
 
 from ._files import Files, view_here
-from ._tree import File, OpenFile, Steps, Tree, ancestors, check_name, failure
+from ._tree import File, OpenFile, Steps, Tree, ancestors, check_name, failure, only_appends
 from ._volume import Listed, Volume
 
 FILE_BYTES_MAX = 100 << 20
@@ -81,7 +81,7 @@ class _SharedFile(OpenFile):
         """What the next store must replace; None for anything."""
         self.stored_size, self.reads = len(data), tree.reads.here()
         self.has_changes = False
-        self.only_appends = "a" in mode and "+" not in mode
+        self.only_appends = only_appends(mode)
         self.step: set[str] | None = None
 
     def will_change(self, size: int) -> None:

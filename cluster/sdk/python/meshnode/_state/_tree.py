@@ -70,6 +70,11 @@ def check_name(path: str) -> None:
         raise failure(errno.ENAMETOOLONG, path)
 
 
+def only_appends(mode: str) -> bool:
+    """The writes of a file with this mode merge with those of other runs."""
+    return "a" in mode and "+" not in mode
+
+
 def ancestors(path: str) -> list[str]:
     return [path[:end] for end, letter in enumerate(path) if letter == "/"]
 

@@ -11,6 +11,7 @@ from collections.abc import Callable
 
 from .._network._connection import Frame, clock
 from .._run._positions import outer_keys
+from ._commits import commit
 from ._further_tries import continue_child
 from ._model import as_step, is_tool_use
 from ._peer import Peer
@@ -272,10 +273,8 @@ class FakeAttempt:
             run.announce("body", has_ended=True)
         if self._charge(frame):
             stored = run.node.files[run.agent, run.request.get("session")]
-            for path, write in frame.get("files", {}).items():
-                stored.pop(path, None)
-                if "data" in write:
-                    stored[path] = base64.b64decode(write["data"])
+            if (path := commit(frame.get("files", {}), stored)) is not None:
+                return run.end(failure("conflict", f"another run has changed /state/{path} since this one read it"))
         if not run.undoing and (key := first_unasked(run.steps, self._asked, self._skipped)):
             place = f" at {frame['location']}" if "location" in frame else ""
             self._diverge(f"the handler ended without the recorded step '{key}'{place}")
