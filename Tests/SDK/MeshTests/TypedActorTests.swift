@@ -183,6 +183,8 @@ struct TypedActorTests {
         #expect(DerivedSchema.firstUnknown(of: ["unseen", "other"], in: Tree.self) == "other")
         #expect(DerivedSchema.firstUnknown(of: ["any"], in: [String: Int].self) == nil)
         #expect(DerivedSchema.firstUnknown(of: ["any"], in: Undo.self) == "any")
+        #expect(DerivedSchema.of([Decimal].self)["items"] == ["type": "number"])
+        #expect(DerivedSchema.of(URL.self) == ["type": "string"])
     }
 
     @Test(

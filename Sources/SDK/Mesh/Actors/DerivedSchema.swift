@@ -1,3 +1,4 @@
+internal import FoundationEssentials
 internal import MeshAPI
 
 /// Derives JSON Schemas by watching what a type's `init(from:)` asks for. What it cannot see stays unconstrained.
@@ -80,6 +81,13 @@ private final class Probe: Decoder {
             try? JSON.decode(type, from: $0.utf8)
         }.first
         guard outer.count < self.depthMax, !outer.contains(where: { $0 == type }) else { return ([:], sample) }
+        // In JSON these two are scalars, although their own initializers ask for fields.
+        if type == Decimal.self || type == URL.self {
+            var schema: Frame = ["type": type == URL.self ? "string" : "number"]
+            // A registered schema may list those fields, which no state has.
+            if initial != nil { schema["x-reads"] = true }
+            return (.object(schema), sample ?? URL(string: "about:blank") as? Value)
+        }
         if let list = type as? any DecodableList.Type {
             // The initial elements are no samples. The node would take the fields that they reveal for new ones.
             let items = list.items(inside: outer, initial: initial.map { _ in ExactJSON.null })
