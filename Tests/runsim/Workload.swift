@@ -148,7 +148,8 @@ final class Workload: Scenario, @unchecked Sendable {
 
     private func cancel(_ id: String, within milliseconds: Int) {
         self.request(within: milliseconds) {
-            try await $0.cancel(id)
+            // The checks know of no run that takes over the journal of a failed one.
+            try await $0.cancelIfOpen(id)
         } then: { _ in
             self.world.note("the cancel of \(id) has answered")
             self.world.checks.runs[id]?.hasCancelAnswered = true

@@ -304,8 +304,14 @@ public struct AgentService: Sendable {
     }
 
     /// Returns the run or its successor once that has ended, or has been undoing its steps for a while. Canceling a run
-    /// that has ended changes nothing. In a paused mesh it returns at once, since a run that has begun ends only later.
+    /// that has failed undoes its steps. In a paused mesh it returns at once, since a run that has begun ends only later.
     public func cancel(_ id: String) async throws -> RunHistory {
+        let run = try await self.cancelIfOpen(id)
+        guard try await Retries(service: self).undo(failed: run) else { return run }
+        return try await self.stopped(id)
+    }
+
+    func cancelIfOpen(_ id: String) async throws -> RunHistory {
         try self.caller.checkMayChange()
         guard let record = try await self.record(of: id) else { throw MeshError.noRun(id) }
         let target = record.continuation == nil ? id : try await self.latest(of: id)
@@ -314,6 +320,10 @@ public struct AgentService: Sendable {
         let isStuck = open?.undoing != nil && open?.stall != nil && self.caller.browser == nil
         _ = try await self.actors.call(
             SystemPath.run(isStuck ? target : id), isStuck ? RunActor.Command.skipUndo : .cancel, as: Ignored.self)
+        return try await self.stopped(id)
+    }
+
+    private func stopped(_ id: String) async throws -> RunHistory {
         let since = ContinuousClock.now
         let isPaused = self.engine.mesh.isPaused
         return try await self.last(from: try await self.latest(of: id)) {

@@ -126,7 +126,7 @@ struct RunsCancelCommand: DataDirectoryCommand {
         if self.output.isText, run.status == .failed {
             warn(
                 raw:
-                    "The cancel has undone nothing, and a bulk retry may still take the run; 'meshnode runs delete' prevents that."
+                    "It has no step left to undo, and a bulk retry may still take the run; 'meshnode runs delete' prevents that."
             )
         }
     }

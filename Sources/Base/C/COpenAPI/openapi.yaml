@@ -552,7 +552,7 @@ paths:
     post:
       operationId: cancelRun
       tags: [Runs]
-      summary: 'Cancel a run, and wait for its end.'
+      summary: 'Cancel a run or undo a failed one, and wait for its end.'
       responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Run'}}}}, default: *error}
   /v1/runs/{id}/resume:
     parameters: [{$ref: '#/components/parameters/Id'}]

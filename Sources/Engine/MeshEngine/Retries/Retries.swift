@@ -64,7 +64,7 @@ package struct Retries: CallerService {
     }
 
     /// The run whose journal a retry copies.
-    private func source(_ id: String, from step: String?) async throws -> (history: RunHistory, takesOver: Bool) {
+    func source(_ id: String, from step: String?) async throws -> (history: RunHistory, takesOver: Bool) {
         // The copy needs the values that the caller may not read. The new run conceals them too.
         guard try await self.service.record(of: id) != nil, var history = try await self.actors.history(of: id) else {
             throw MeshError.noRun(id)
@@ -209,7 +209,7 @@ package struct Retries: CallerService {
             .write(plan.kept, notes: plan.notes, table: plan.table)
     }
 
-    private func request(for copy: Copy, of history: RunHistory, lineage: Lineage) async throws -> RunRequest {
+    func request(for copy: Copy, of history: RunHistory, lineage: Lineage) async throws -> RunRequest {
         let record = history.record
         var request = if let call = copy.call { call } else { try await self.request(toRetry: history) }
         copy.funding.apply(to: &request)
@@ -252,7 +252,7 @@ package struct Retries: CallerService {
         return request
     }
 
-    private func hold(_ request: RunRequest, as id: String, of history: RunHistory, signals: [RunSignal]) async throws {
+    func hold(_ request: RunRequest, as id: String, of history: RunHistory, signals: [RunSignal]) async throws {
         let entries = signals.isEmpty ? [] : [JSON.encode(SignalQueue(waiting: signals))]
         guard entries.first?.count ?? 0 <= JournalCopy.batchMax.bytes else {
             throw MeshError(
