@@ -5,6 +5,10 @@ internal import Glibc
 package enum PlantedBug: String, Sendable {
     case currentCallees = "current_callees"
     case dirtyTree = "dirty_tree"
+    case forgottenAnswer = "forgotten_answer"
+    case sharedAnswer = "shared_answer"
+    case assumedUndo = "assumed_undo"
+    case ignoredUndo = "ignored_undo"
     case sameStatus = "same_status"
     case clearDirectory = "clear_directory"
     case canceledFiles = "canceled_files"

@@ -39,6 +39,7 @@ struct ActorStep {
         step.input = self.call.givenArguments
         if let end = try await attempt.substitute(for: start, step) { return try Attempt.recorded(end).value }
         start.markOnce()
+        if self.isInnerRead { attempt.factSources.withLock { $0.noteRead(at: self.key) } }
         attempt.notePossibleEffect()
         let end = try await attempt.placeAndWait(start, isOnce: true) { start in
             let hasBegun = attempt.record.lineage?.hasBegun(start) == true
@@ -50,6 +51,15 @@ struct ActorStep {
         }
         if end.error == nil { attempt.effects.withLock { $0.noteEffect() } }
         return try Attempt.recorded(end).value
+    }
+
+    /// Whether it may lie inside a step, and calls a read-only method.
+    private var isInnerRead: Bool {
+        guard self.key.contains("/"), self.call.waits != false, self.attempt.keepsAnswers,
+            let definition = try? self.attempt.ownersService.permissions.actor(at: self.call.path).definition
+        else { return false }
+        let methods = self.attempt.service.engine.workers?.spec(of: definition)?.contract?.methods ?? []
+        return methods.contains { $0.name == self.call.method && $0.readonly == true }
     }
 
     /// A step that is tried again must not repeat a call that an earlier try has sent without learning its outcome.

@@ -431,6 +431,7 @@ extension Attempt {
         }
         end.usage = step.usage
         if step.hasReadKey, start.facts != nil, start.mayTakeEffect { end.hasEffect = true }
+        end.failedRequests = self.tries.withLock { $0.failedRequests.removeValue(forKey: step.key) }
         if kind == .tool { end.network = self.effects.withLock { $0.takeNetworkUse(at: step.key) } }
         end.progressEnd = live.progressEnd
         // A worker's step keeps its writes even if it fails.

@@ -42,11 +42,18 @@ extension Attempt {
     /// Call it when the function gets the end of a step.
     func noteOutcome(_ end: StepEnd, of start: StepStart) {
         guard start.facts != nil else { return }
-        if end.hasEffect == true || start.facts?.hadEffect == true { self.effects.withLock { $0.noteEffect() } }
+        if end.hasEffect == true || end.failedRequests != nil || start.facts?.hadEffect == true {
+            self.effects.withLock { $0.noteEffect() }
+        }
         self.state.withLock { state in
             guard self.factSources.withLock({ $0.note(end, of: start) }) else { return }
             if start.copy == nil, state.history.steps[start.key]?.end == nil { state.retry?.noteNewFailure() }
         }
+    }
+
+    /// The step has the slot of one in an earlier try, so a retry does not look for it in its table.
+    func noteSlot(of start: StepStart) {
+        self.state.withLock { $0.retry?.noteFurtherTry(at: start.key, slot: start.effect) }
     }
 
     /// A further try has the slot of the first, and an undo has one that is derived from its step's.

@@ -64,6 +64,7 @@ package final class Attempt: Sendable {
     let effects = Mutex(AttemptEffects())
     let findings = Mutex(StepFindings())
     let factSources: Mutex<FactSources>
+    let tries = Mutex(AttemptTries())
     let ownFiles = Mutex(AttemptFiles())
     let sessionNotes = Mutex(SessionRun.Notes())
     /// The rows of the table that are for its children, once the first of those is resumed.

@@ -17,6 +17,21 @@ extension Attempt {
     {
         guard start.facts == nil, start.key != WorkerFrame.body else { return nil }
         self.noteFacts(of: &start, item: item)
+        let end: StepEnd?
+        if let verdict = self.matchEarlierTry(&start, isOnce: isOnce) {
+            end = try await self.end(of: start, after: verdict)
+        } else {
+            end = try await self.placeAmongRuns(&start, isOnce: isOnce, prompt: prompt)
+        }
+        guard let end else {
+            try await self.beginExecution(of: &start)
+            return nil
+        }
+        self.tries.withLock { [start] in $0.earlier.note(start) }
+        return end
+    }
+
+    private func placeAmongRuns(_ start: inout StepStart, isOnce: Bool, prompt: String?) async throws -> StepEnd? {
         guard self.withHistory({ $0.record.lineage?.hasTable == true }) else {
             if start.kind == .undo { start.slot = self.history.slot(ofUndoByPosition: start) }
             return nil
@@ -166,11 +181,17 @@ extension Attempt {
     private func refuse(_ start: StepStart, like row: EarlierStep?) async throws -> StepEnd {
         var start = start
         let isPartlyUndone = row.map(self.hasUndoneStep) == true
-        if row?.start.facts?.isApproved == true { start.facts?.isApproved = true } else { start.markOnce() }
+        if row?.start.facts?.isApproved == true { start.facts?.isApproved = true }
+        var error = self.outcomeUnknown(start, wasRetried: true)
+        if isPartlyUndone { error.message += "; a step inside it was undone" }
+        return try await self.refuse(start, with: error)
+    }
+
+    func refuse(_ start: StepStart, with error: AgentError) async throws -> StepEnd {
+        var start = start
+        if start.facts?.isApproved != true { start.markOnce() }
         self.notePossibleEffect()
         return try await self.inTurn(start) { start in
-            var error = self.outcomeUnknown(start, wasRetried: true)
-            if isPartlyUndone { error.message += "; a step inside it was undone" }
             let end = await self.observer.observe(start, of: self) { await self.unknownEnd(of: start, error) }.end
             try await self.record(start, end)
             return end
@@ -192,6 +213,11 @@ extension Attempt {
             self.record.parent?.depth ?? 0 > 1
             ? "'meshnode runs retry RUN --dry-run' on the run at the top lists it for --execute and --result"
             : Settlement.hint(for: key, in: run)
+        guard step.facts?.mayBeUndone != true else {
+            return AgentError(
+                .outcomeUnknown, "\(step.title) has completed in an earlier run, and may or may not have been undone",
+                hint: "a step that was undone counts as not having happened; \(advice)")
+        }
         // A model gets the error of its call, and cannot use the command.
         return AgentError(
             .outcomeUnknown, "\(step.name ?? step.key) \(cause), and may or may not have taken effect",

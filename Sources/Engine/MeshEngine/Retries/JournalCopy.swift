@@ -87,6 +87,9 @@ package struct JournalCopy {
         var start = step.start
         var ends = step.writes.map { JournalEntry.wrote(step: step.start.key, write: $0) }
         (start.ranOn, start.copy) = (step.node, start.copy ?? .exact)
+        if !step.hasSucceeded || step.end?.failedRequests != nil {
+            start.facts?.requests = step.requests(in: self.history)
+        }
         if !self.takesOver { start.work?.hasUndo = false }
         guard step.end != nil else { return ([.began(start)], []) }
         // The child and the cost belong to the earlier run.

@@ -87,10 +87,15 @@ package struct RetryPreview: Codable, Sendable {
             let own = run.steps[row.end?.key ?? row.start.key].flatMap { $0.start.effect == row.slot ? $0 : nil }
             let step = own ?? row.step
             if row.has(.settled) {
-                if row.outcome == .failed, row.has(.effect), step.calledRun == nil {
+                if row.outcome != .completed, row.has(.effect), step.calledRun == nil {
                     self.list(prefix + row.start.key, .all)
                 }
                 if row.outcome == .completed || step.calledRun == nil { continue }
+            }
+            if row.outcome == .failed, !row.has(.keepsEnd), !row.has(.effect),
+                row.start.facts?.requests?.mayHaveExpired(at: wallClock()) == true
+            {
+                self.list(prefix + row.start.key, .all)
             }
             switch row.outcome {
             case .completed, .undone:
@@ -101,6 +106,8 @@ package struct RetryPreview: Codable, Sendable {
                     try child?.checkHasRecognizableSteps(calledAt: prefix + step.start.key)
                 }
             case .unknown where row.has(.once):
+                var step = step
+                step.start.facts?.mayBeUndone = row.start.facts?.mayBeUndone
                 if own != nil { self.noteUnknown(step, of: run, below: prefix, in: service) }
             case _ where row.has(.keepsEnd): break
             case _ where step.calledRun != nil:
@@ -222,12 +229,18 @@ package struct RetryPreview: Codable, Sendable {
             return
         }
         let input = Self.showsValues(of: run, to: service) ? run.recordedInput(of: step) : nil
+        let reason =
+            if step.start.facts?.mayBeUndone == true {
+                "its undo may or may not have taken effect; execute it if it was undone, or else give its result"
+            } else if step.hasSucceeded {
+                "a step inside it was undone, but it must not execute twice"
+            } else {
+                "it may or may not have taken effect, and must not execute twice"
+            }
         self.unsettled.append(
             Unsettled(
                 step: prefix + step.start.firstKey, name: step.start.title, input: input.map(EarlierStep.shown),
-                reason: step.hasSucceeded
-                    ? "a step inside it was undone, but it must not execute twice"
-                    : "it may or may not have taken effect, and must not execute twice"))
+                reason: reason))
     }
 
     private mutating func addDoubts(of run: RunHistory, below prefix: String, in service: AgentService) async throws {

@@ -267,6 +267,8 @@ extension StepStart {
         facts.claims = row.slot
         (facts.hadEffect, facts.outline) = (row.start.facts?.hadEffect, row.start.facts?.outline)
         facts.isBorrowed = row.start.facts?.isBorrowed
+        facts.requests = row.outcome == .undone ? nil : row.start.facts?.requests
+        facts.mayBeUndone = row.outcome == .unknown ? row.start.facts?.mayBeUndone : nil
         facts.isSettled = row.has(.settled) || row.outcome == .failed && row.has(.once) ? true : nil
         facts.isGuess = !isInPlace && StepTable.hidesInput(self) && row.has(.effect) ? true : nil
         self.facts = facts

@@ -27,6 +27,9 @@ extension WorkerExecution {
         if self.attempt.factSources.withLock({ $0.hasFailures }), let cause = try? JSON.decode(Cause.self, from: line) {
             hint.cause = isChat ? cause.afterOutcome : cause.after
         }
+        if hint.isHidden, key.utf8.contains(UInt8(ascii: "/")), self.attempt.keepsAnswers {
+            hint.trigger = (try? JSON.decode(Cause.self, from: line))?.after?.clipped(to: WorkerFrame.keyBytesMax)
+        }
         guard hint.isHidden || hint.cause != nil || hint.previous != nil else { return }
         self.attempt.factSources.withLock { [hint] in $0.note(hint, at: key) }
     }

@@ -178,6 +178,12 @@ package final class WorkerExecution: Sendable {
         start.conversation = true
         start.diagnostics = self.channel.hasDiagnostics ? true : nil
         start.derivesKeys = true
+        if self.channel.features.contains(WorkerFrame.keptAnswersFeature),
+            self.isEphemeral || self.attempt.service.engine.mesh.supports(.currentFormats)
+        {
+            start.keepsAnswers = true
+            self.attempt.tries.withLock { $0.isOn = true }
+        }
         start.ephemeral = self.isEphemeral
         start.files = self.attempt.frameFiles
         self.state.withLock { [undo = start.undo] in $0.undo = undo }
@@ -275,6 +281,9 @@ package final class WorkerExecution: Sendable {
             self.state.withLock { $0.open[key] }?.frames?.yield(.end(outcome))
         case .busy: self.attempt.noteActivity()
         case .readID: self.attempt.noteReadOfID()
+        case .again(let key):
+            // A failure has ended the attempt, and is no fault of the worker.
+            try? await self.attempt.beginTryInMemory(at: key)
         case .cancel(let key):
             await self.cancel(key)
             self.granting.withLock { $0.barriers += 1 }
@@ -374,6 +383,7 @@ package final class WorkerExecution: Sendable {
             if let end = try await self.attempt.substitute(for: start) { return NodeFrame.Answer(end) }
             if start.kind == .undo { try await ChildUndo(self.attempt)?.undoChildren(before: start.of ?? key) }
             var outcome: StepEnd?
+            defer { self.attempt.tries.withLock { $0.requests[key] = nil } }
             let end = try await self.attempt.execute(start, mode: mode) { step in
                 self.order?.note(key, mayEnd: false)
                 defer { self.order?.note(key, mayEnd: true) }
@@ -381,6 +391,9 @@ package final class WorkerExecution: Sendable {
                     var order = NodeFrame.Execute(
                         idempotencyKey: step.unreadKey, traceparent: StepActivity.current?.traceparent)
                     if self.wantsArguments { order.wantsInput = true }
+                    order.requests = self.attempt.tries.withLock { $0.requests[key] }.map {
+                        NodeFrame.Requests(run: $0.run, key: $0.key, failed: $0.failed ?? [])
+                    }
                     try await self.send(.answer(key: key, .execute(order)))
                 }
                 let began = wallClock() - (frame.begun == true ? (ContinuousClock.now - since).wholeMilliseconds : 0)
@@ -388,6 +401,10 @@ package final class WorkerExecution: Sendable {
                 // A worker without the feature `retries` does not say whether the step has read its key.
                 if end.keyed == true || !self.channel.features.contains(WorkerFrame.retriesFeature) {
                     _ = step.idempotencyKey
+                }
+                if let failed = end.failedRequests, self.attempt.keepsAnswers {
+                    let keys = failed.prefix(EarlierRequests.failedMax).map { $0.prefix(EarlierRequests.keyLength) }
+                    self.attempt.tries.withLock { $0.failedRequests[key] = keys.map { String($0) } }
                 }
                 step.files.withLock { $0 = end.files }
                 self.note(end, ofStepSince: began)

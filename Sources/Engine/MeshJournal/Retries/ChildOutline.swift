@@ -58,6 +58,7 @@ extension ChildOutline {
         bare.traits = row.traits.intersection([.effect, .once, .draws, .answered])
         (bare.start.arguments, bare.start.guardrails) = (nil, nil)
         bare.start.work?.purpose?.arguments = nil
+        if row.has(.once) { bare.start.facts?.requests = nil }
         return bare
     }
 }

@@ -81,6 +81,7 @@ extension EarlierStep {
         self.start.childCall?.run = nil
         self.start.facts = self.start.facts ?? StepFacts()
         step.noteEffects(in: &self.start)
+        self.start.facts?.requests = step.last.requests(in: run)
         self.start.ranOn = step.last.node
         self.question = self.start.kind == .question ? run.question(at: self.start.key) : nil
         self.input = (step.last.end?.decodedRecord?.input ?? step.start.message?.value).map(Self.shown)

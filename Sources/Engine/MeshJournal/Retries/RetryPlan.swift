@@ -38,7 +38,11 @@ package struct RetryPlan {
             $0.start.key != WorkerFrame.body && !$0.start.key.hasPrefix(WorkerFrame.undoPrefix)
         }
         let named = try request.from.map { name throws(MeshError) in steps[try steps.position(of: name)] }
-        if run.record.rows == nil { self.divide(steps, from: named) } else { self.resumeRows(steps, anew: named) }
+        if run.record.rows == nil {
+            self.divide(self.isFork ? steps : steps.withoutRepeats, from: named)
+        } else {
+            self.resumeRows(steps, anew: named)
+        }
         if self.isFork { self.forgotten += Self.rows(leftBy: run).filter { $0.has(.effect) }.map(\.step) }
         self.table = request.settled.applied(to: self.table, and: self.isFork ? [] : self.inheritedRows())
     }
@@ -160,11 +164,23 @@ package struct RetryPlan {
         let redone = self.firstRedone(among: steps)
         let askedAgain = calls.answersToAskAgain(
             for: steps.filter { failures.keys.contains($0.key) && !failures.isFollowed($0) }.map(\.last))
+        let planned = Set(steps.flatMap(\.steps).map(\.start.key))
         var fates: [String: Fate] = [:]
+        var moved: Set<String> = []
         func fate(of step: TriedStep, inside outer: [RunHistory.Step]) -> Fate {
             if self.isSteering(step.last) { return .copy }
             if outer.contains(where: { askedAgain.contains($0.start.key) }), !step.start.kind.isBesideModel {
                 return .row(isInPlace: false)
+            }
+            let functions = outer.map(\.start).filter(\.hasFunction)
+            if let around = functions.last(where: { planned.contains($0.key) }), fates[around.key] != nil {
+                if step.start.facts?.isRead == true { return .omitted }
+                // The retry begins with the first try, whose steps have other keys than those of later tries.
+                let isInLaterTry = around.of != nil || moved.contains(around.key) || step.start.facts?.isRepeat == true
+                if isInLaterTry || around.key != functions.last?.key {
+                    moved.formUnion(step.steps.map(\.start.key))
+                    return .row(isInPlace: false)
+                }
             }
             // Cuts that could not make a request fit have left out too much for a larger model.
             if step.start.kind == .cut, outer.last?.end?.error?.has(.modelContextLength) == true { return .omitted }
@@ -214,6 +230,10 @@ package struct RetryPlan {
             row.start.facts?.outline = nil
             let undoing = self.run.steps[WorkerFrame.undoPrefix + step.key]?.start.child
             row.start.childCall?.earlierRun = undoing ?? step.last.calledRun
+            if self.undone.isUnknown(step.last) {
+                (row.outcome, row.traits) = (.unknown, [.effect, .once])
+                row.start.facts?.mayBeUndone = true
+            }
         } else if failures.keys.contains(step.key) {
             row.set(.keepsEnd, false)
             row.set(.mayStand, failures.unfollowed.contains(step.key))
@@ -244,7 +264,7 @@ package struct RetryPlan {
     /// Returns true if the step is a copy too. The workspace and the account of network writes read only the copies.
     private mutating func add(_ row: EarlierStep, for step: TriedStep, isPinned: Bool) -> Bool {
         let hasWritten = step.last.hasWritten && !self.request.settled.concern(step.start)
-        let isPinned = (isPinned || hasWritten) && row.outcome != .undone
+        let isPinned = (isPinned || hasWritten) && !self.undone.contains(step.last)
         if isPinned {
             var step = step
             if hasWritten { step.change { $0.end = $0.endAfterWrites } }

@@ -79,6 +79,8 @@ package struct SettledSteps: Sendable {
             row.start = table[index].start
             row.traits.formUnion(table[index].traits.intersection([.effect]))
             row.set(.inPlace, table[index].has(.inPlace))
+            // The person says that the undo has happened, so the step needs a new idempotency key.
+            if row.outcome == .failed, row.start.facts?.mayBeUndone == true { row.outcome = .undone }
             table[index] = row
         }
         return added + table
@@ -189,7 +191,8 @@ extension Settlement {
                 .invalidArgument, "step \(step.key) has no effect to settle",
                 hint: "'meshnode runs retry \(run.id) --from \(step.key)' executes it again")
         }
-        guard !step.hasSucceeded || run.record.stall?.step == step.last.start.key || undone.isAround(step.last) else {
+        let isInDoubt = undone.isAround(step.last) || undone.isUnknown(step.last)
+        guard !step.hasSucceeded || run.record.stall?.step == step.last.start.key || isInDoubt else {
             throw MeshError(
                 .conflict, "step \(step.key) has completed, so there is nothing to settle",
                 hint: "'meshnode runs retry \(run.id) --dry-run' lists the steps to settle")

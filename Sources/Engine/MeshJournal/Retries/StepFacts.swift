@@ -16,6 +16,22 @@ package struct StepFacts: Codable, Sendable {
     /// The key of the call whose child it takes over, as that call's further try.
     package var earlierTry: String?
 
+    // MARK: Inside a step
+
+    /// It calls a read-only method, so each try and each retry of the step around it calls again.
+    package var isRead: Bool?
+    /// If it hides its input: the key of the outcome after which the function has asked for it.
+    package var trigger: String?
+    /// It has got the end of a step of an earlier try, whose slot it has.
+    package var isKept: Bool?
+    /// It replaces a step of an earlier try, whose slot it has.
+    package var isRepeat: Bool?
+
+    // MARK: In a later try or a retry
+
+    /// What its earlier executions have sent.
+    @Boxed package var requests: EarlierRequests? = nil
+
     // MARK: In a retry
 
     /// The slot of the row in the table that it has claimed.
@@ -28,6 +44,8 @@ package struct StepFacts: Codable, Sendable {
     package var isDrawn: Bool?
     /// An execution of it in an earlier run may have taken effect.
     package var hadEffect: Bool?
+    /// It has completed in an earlier run, and the outcome of its undo is unknown.
+    package var mayBeUndone: Bool?
     /// What its earlier child has left for a new start.
     package var outline: ChildOutline?
     /// See `StepOrder`.
@@ -49,6 +67,7 @@ package struct StepFacts: Codable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case saw, sharesBranch, isHidden, item, claims, isGuess, isSettled, isDrawn, hadEffect, outline, rank
         case scope, isProvisional, isApproved, isBorrowed, earlierTry
+        case isRead, trigger, isKept, isRepeat, requests, mayBeUndone
     }
 }
 

@@ -80,6 +80,8 @@ package struct StepEnd: Codable, Sendable {
     package var undo: Bool?
     /// It has read its idempotency key, or it is a child that has had an effect.
     package var hasEffect: Bool?
+    /// Nil unless a worker's step has sent requests with derived keys; see `EarlierRequests.failed`.
+    package var failedRequests: [String]?
     /// Only of a child that has had an effect, and has not completed.
     @Boxed package var outline: ChildOutline? = nil
     /// Only of a child.
@@ -107,6 +109,7 @@ package struct StepEnd: Codable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case key, result, error, text, firstItem, progressEnd, usage, model, isTruncated, warnings, token, files, blob,
             findings, at
+        case failedRequests
         case undo, effects, record, changes, isUnpriced, account, network, hasEffect, outline, exact
     }
 }

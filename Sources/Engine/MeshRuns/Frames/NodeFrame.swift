@@ -49,11 +49,14 @@ package enum NodeFrame: Sendable {
         package var grant: StepGrant?
         /// The mesh keeps long replies under their keys, so the worker may derive keys for a step's requests.
         package var derivesKeys: Bool?
+        /// The worker has the feature `kept_answers`, and so has every member of the mesh.
+        package var keepsAnswers: Bool?
 
         private enum CodingKeys: String, CodingKey {
             case agent, run, attempt, input, context, ephemeral, session, owner, parent, traceparent, labels, user
             case files, workspace, changed, undo, earlier, retries, order, diagnostics, conversation, grant, actor
             case derivesKeys = "derives_keys"
+            case keepsAnswers = "keeps_answers"
         }
 
         package init(_ agent: String, run: String, input: JSONValue, context: [String: JSONValue]) {
@@ -94,6 +97,8 @@ package enum NodeFrame: Sendable {
         @Nullable package var traceparent: String?
         /// The `end` frame should have the step's arguments.
         package var wantsInput: Bool?
+        /// Only if the step has had an earlier try, in this run or in one that it retries.
+        package var requests: Requests?
 
         package init(idempotencyKey: String, traceparent: String?) {
             self.idempotencyKey = idempotencyKey
@@ -101,9 +106,22 @@ package enum NodeFrame: Sendable {
         }
 
         private enum CodingKeys: String, CodingKey {
-            case traceparent
+            case traceparent, requests
             case idempotencyKey = "idempotency_key"
             case wantsInput = "record_input"
+        }
+    }
+
+    /// The run and the step key from which a step derives the keys of its requests, and the keys to pass over.
+    package struct Requests: Codable, Sendable {
+        package var run: String
+        package var key: String
+        package var failed: [String]
+
+        package init(run: String, key: String, failed: [String]) {
+            self.run = run
+            self.key = key
+            self.failed = failed
         }
     }
 

@@ -8,6 +8,8 @@ package enum WorkerFrame: Sendable {
     case output(key: String, Output)
     case request(key: String, Request)
     case cancel(key: String)
+    /// The function of a step in progress has failed, and is called again.
+    case again(key: String)
     /// The function will not ask for the recorded steps whose keys begin with `key`.
     case skip(key: String)
     /// A recorded value no longer fits its type.
@@ -71,6 +73,8 @@ package enum WorkerFrame: Sendable {
         package var changes: JSONValue?
         /// Only of a step: it has read its idempotency key.
         package var keyed: Bool?
+        /// Only of a step that has derived keys for requests: those of the requests that were refused or have failed.
+        package var failedRequests: [String]?
         /// Only of the function: its SDK's note on what the JSON of the output lacks.
         package var exact: JSONValue?
         /// Only of the function: it continues as a new run.
@@ -94,6 +98,7 @@ package enum WorkerFrame: Sendable {
         private enum CodingKeys: String, CodingKey {
             case value, output, error, usage, files, changes, step, location, input, tries, clock, keyed, exact
             case next = "continue"
+            case failedRequests = "failed_requests"
         }
     }
 
@@ -233,7 +238,7 @@ package enum WorkerFrame: Sendable {
         case step, end, chunk, progress, reset, call, sleep, ask, peek, history, cancel, finish, stopped, drain, note
         case receive, patch, skip, stall, file, chat, mcp, warn, described, search, actor
         case readID = "read_id"
-        case busy
+        case busy, again
     }
 
     /// The key of the step that takes the chunks and the usage outside all other steps.
@@ -245,6 +250,8 @@ package enum WorkerFrame: Sendable {
     package static let keyBytesMax = 512
     /// In `hello`: the worker marks hidden inputs, and reports which steps have read their idempotency keys.
     package static let retriesFeature = "retries"
+    /// In `hello`: the worker asks for each step of a later try, and derives keys as the node tells it.
+    package static let keptAnswersFeature = "kept_answers"
 }
 
 extension WorkerFrame: Codable {
@@ -283,6 +290,7 @@ extension WorkerFrame: Codable {
         case .history:
             self = try .request(key: key(), .history(count: fields.decodeIfPresent(Int.self, forKey: .count)))
         case .cancel: self = try .cancel(key: key())
+        case .again: self = try .again(key: key())
         case .finish: self = try .finish(Outcome(from: decoder))
         case .stopped: self = .stopped
         case .drain: self = .drain
@@ -337,6 +345,7 @@ extension WorkerFrame: Codable {
             try write(.history, key)
             try fields.encodeIfPresent(count, forKey: .count)
         case .cancel(let key): try write(.cancel, key)
+        case .again(let key): try write(.again, key)
         case .finish(let outcome): try write(.finish, nil, outcome)
         case .stopped: try write(.stopped)
         case .drain: try write(.drain)

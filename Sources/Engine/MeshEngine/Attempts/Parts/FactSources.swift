@@ -9,6 +9,9 @@ struct FactSources {
         /// The key of the outcome after which the function has asked for it.
         var cause: String?
         var isHidden = false
+        var isRead = false
+        /// See `StepFacts.trigger`.
+        var trigger: String?
         /// The key of the previous round of its chat.
         var previous: String?
     }
@@ -22,6 +25,7 @@ struct FactSources {
     var hasFailures: Bool { !self.failures.isEmpty }
 
     mutating func note(_ hint: Hint, at key: String) { self.hints[key] = hint }
+    mutating func noteRead(at key: String) { self.hints[key, default: Hint()].isRead = true }
     mutating func noteCancel(of key: String) { self.failures.noteFailure(of: key, isCancel: true) }
 
     /// Returns true if the function sees a failure.
@@ -45,6 +49,8 @@ struct FactSources {
         }
         facts.sharesBranch = hint?.cause == nil ? nil : true
         facts.isHidden = hint?.isHidden == true ? true : nil
+        facts.isRead = hint?.isRead == true ? true : nil
+        facts.trigger = hint?.trigger
         facts.item = item ?? start.purpose?.arguments.map { String(digest($0).prefix(12)) }
         // A round of a chat has only its new messages in its digest.
         if let previous = hint?.previous { facts.item = retry?.slots[previous] ?? previous }
