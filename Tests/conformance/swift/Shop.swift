@@ -76,6 +76,18 @@ struct Echo: VirtualActor {
     }
 }
 
+/// Its first try is refused the second request, and refills the stock.
+let insist = FunctionAgent("insist") { (key: String, run) in
+    try await run.step("take", retry: RetryPolicy(attempts: 2)) { _ in
+        let stock = try NodeClient().actor(Stock.self, key)
+        let left = try await stock.ask(Take(count: 1))
+        do { return [left, try await stock.ask(Take(count: 10))] } catch {
+            try await stock.ask(Take(count: -5))
+            throw error
+        }
+    }
+}
+
 /// Calls actors as steps.
 struct Checkout: Agent {
     func execute(_ count: Int, in run: RunContext) async throws -> Int {

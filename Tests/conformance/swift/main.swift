@@ -49,7 +49,7 @@ if environment["BANK_VERSION"] != nil {
 }
 if environment["SHOP"] != nil {
     workers.append(
-        MeshWorker(agents: [Checkout(), browse, hasty], actors: [Order(), Vault()], virtualActors: [Echo()]))
+        MeshWorker(agents: [Checkout(), browse, insist, hasty], actors: [Order(), Vault()], virtualActors: [Echo()]))
 }
 
 if ProcessInfo.processInfo.arguments.contains("--check") {

@@ -149,7 +149,9 @@ class Repairs(AccessCase):
         worker = self.key("worker")
         for key, path in (worker, "/accounts/w"), (self.key("admin"), "/vaults/w"):
             with self.opened(key, "GET", "/v1/watch" + path) as stream:
-                self.assertEqual(next_event(stream, "state"), {"path": path, "version": 0, "state": {}, "code_version": None})
+                self.assertEqual(
+                    next_event(stream, "state"), {"path": path, "version": 0, "state": {}, "code_version": None}
+                )
         for key, path in (worker, "/vaults/w"), (worker, "/meshnode/counter/w"), (self.key("invoker"), "/accounts/w"):
             self.fetch(key, "GET", "/v1/watch" + path, status=403)
         self.fetch(self.key("worker", agents=["a"]), "GET", "/v1/watch/accounts/w", status=403)

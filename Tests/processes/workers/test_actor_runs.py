@@ -96,7 +96,7 @@ class Tries(Bank):
         self.open(self.name)
         self.open(f"{self.name}-end")
         start_worker(self.mesh, self.nodes, WORKER)
-        codes = ["step_timeout", "step_timeout", "ValueError", "step_timeout", "no_funds"]
+        codes = ["step_timeout", "step_timeout", "ValueError", "step_timeout", "ValueError"]
         self.assertEqual((self.wait_run(run)["output"], self.balance()), (codes, 100 - 1 - 2 - 4 - 8))
 
 

@@ -66,6 +66,9 @@ class SwiftActors(AgentCase):
     def call(self, path: str, method: str, status: int = 200, **arguments: Any) -> Any:
         return self.request("POST", f"/v1/call{path}?method={method}", arguments, status=status)
 
+    def test_a_next_try_sends_only_the_refused_request_again(self) -> None:
+        self.assertEqual(self.ask("insist", "of tries")["output"], [9, 4])
+
     def wait_state(self, path: str, **expected: Any) -> None:
         def has_state() -> bool:
             response = self.node.request("GET", f"/v1/state{path}")

@@ -19,7 +19,8 @@ extension RunContext {
     ///   - input: what the step works on. A retry recognizes the step by it, and a replay stalls if it differs.
     ///   - once: after a crash during `body`, the step fails with `outcome_unknown`. Neither that nor a timeout is retried.
     ///   - timeout: cancels a try that takes longer, which then fails with `step_timeout`.
-    ///   - retry: tries again after an error, and withdraws the failed try's chunks. All tries have the same `idempotencyKey`.
+    ///   - retry: tries again after an error, and withdraws the failed try's chunks. All tries have the same `idempotencyKey`,
+    ///     and a request of a ``NodeClient`` that an earlier try has had answered keeps its answer.
     ///   - body: the work. It must not use the run's context, since a replay skips it.
     ///   - undo: gets the step's result if the run is canceled or times out later. The newest step is undone first, with
     ///     its own `timeout` and `retry`. A run that fails is undone if its agent has ``Agent/undoesOnFailure``.

@@ -3,8 +3,8 @@ internal import Synchronization
 
 /// The idempotency keys for the requests that one execution of a step or a turn sends without one.
 ///
-/// After a crash the next execution gets the same keys, so its requests have their effects once. The keys are a format
-/// (docs/reference/worker-protocol.md, "Derived keys").
+/// After a crash, and in a step's later tries, the requests get the same keys, and so have their effects once. The keys
+/// are a format (docs/reference/worker-protocol.md, "Derived keys").
 final class DerivedKeys: Sendable {
     /// Gives the texts that name the step or the turn, or nil if it derives no keys.
     typealias Origin = @Sendable () -> [String]?
@@ -22,6 +22,8 @@ final class DerivedKeys: Sendable {
 
     @TaskLocal static var current: DerivedKeys?
     private static let requestsMax = 100_000
+    private static let failedMax = 1_000
+    private static let failedKeyLength = 12
 
     /// Most steps and turns send nothing, so it is called on demand.
     private let origin: Origin
@@ -29,21 +31,58 @@ final class DerivedKeys: Sendable {
     /// A task can outlive the step or the turn that has started it.
     private let hasEnded = Atomic(false)
 
-    private init(origin: @escaping Origin) { self.origin = origin }
+    /// The starts of the keys whose requests have failed in earlier tries, and in this one.
+    private let passed: Set<String>
+    private let failed = Mutex<[String]>([])
+    /// The keys that have started runs, by the ids of those runs.
+    private let runs = Mutex<[String: Key]>([:])
+
+    init(passing failed: [String] = [], origin: @escaping Origin) {
+        self.origin = origin
+        self.passed = Set(failed)
+    }
+
+    /// For the step's `end` frame. Nil if it has derived no key.
+    var failedRequests: [String]? { self.requests.withLock { $0.isEmpty } ? nil : self.failed.withLock { $0 } }
 
     /// Executes a step's body or a turn.
     static func deriving<Value>(from origin: @autoclosure @escaping Origin, _ body: () async throws -> Value)
         async rethrows -> Value
     {
-        let keys = DerivedKeys(origin: origin)
-        defer { keys.hasEnded.store(true, ordering: .relaxed) }
-        return try await Self.$current.withValue(keys) { try await body() }
+        try await DerivedKeys(origin: origin).deriving(body)
+    }
+
+    func deriving<Value>(_ body: () async throws -> Value) async rethrows -> Value {
+        defer { self.hasEnded.store(true, ordering: .relaxed) }
+        return try await Self.$current.withValue(self) { try await body() }
+    }
+
+    /// The request was refused or has failed, so the step's next try sends it again under another key.
+    func noteFailure(of key: Key) {
+        self.failed.withLock { failed in
+            if failed.count < Self.failedMax { failed.append(String(key.text.prefix(Self.failedKeyLength))) }
+        }
+    }
+
+    func noteStart(of run: String, with key: Key) {
+        self.runs.withLock { if $0.count < Self.requestsMax { $0[run] = key } }
+    }
+
+    func noteFailure(ofRun run: String) {
+        if let key = self.runs.withLock({ $0.removeValue(forKey: run) }) { self.noteFailure(of: key) }
     }
 
     /// The key with the lowest free number among those of this request.
     func take(path: String, delay: String = "", body: [UInt8]) -> Key? {
         guard !self.hasEnded.load(ordering: .relaxed), let origin = self.origin() else { return nil }
         let request = Self.digest([Array(path.utf8), Array(delay.utf8), body])
+        while let key = self.next(for: request, from: origin) {
+            if !self.passed.contains(String(key.text.prefix(Self.failedKeyLength))) { return key }
+        }
+        return nil
+    }
+
+    private func next(for request: String, from origin: [String]) -> Key? {
         let number: Int? = self.requests.withLock { requests in
             guard requests[request] != nil || requests.count < Self.requestsMax else { return nil }
             if let returned = requests[request]?.returned.popLast() { return returned }

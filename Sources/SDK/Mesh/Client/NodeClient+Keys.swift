@@ -38,7 +38,7 @@ extension NodeClient {
             let limit = .milliseconds(left?.timerMilliseconds ?? 0) + NodeAPI.silenceDefault
             var accepted: String?
             do {
-                return try await self.retrying { node in
+                let answer: NodeAPI.Answer = try await self.retrying { node in
                     accepted = nil
                     do { return try await node.send(keyed, timeout: limit) } catch NodeFailure.refused(let answer) {
                         accepted = (try? JSON.decode(ExactJSON.self, from: answer.body))?["error"]?["accepted"]?.string
@@ -46,13 +46,22 @@ extension NodeClient {
                         throw Refused(error: AgentError(status: 422, body: answer.body, at: node.address))
                     }
                 }
+                if let derived, request.path.hasPrefix("/v1/agents/"),
+                    let run = (try? JSON.decode(ExactJSON.self, from: answer.body))?["id"]?.string
+                {
+                    keys?.noteStart(of: run, with: derived)
+                }
+                return answer
             } catch let refused as Refused {
+                if let derived { keys?.noteFailure(of: derived) }
                 throw refused.error
             } catch var error as AgentError {
                 if error.code == "deadline_exceeded" || error.has(.connectionFailed) {
                     error.exactDetails = ["idempotency_key": .string(key ?? "")]
                 } else if let derived, accepted == "no" {
                     keys?.giveBack(derived)
+                } else if let derived, accepted == "yes", ["handler_failed", "overloaded"].contains(error.code) {
+                    keys?.noteFailure(of: derived)
                 }
                 // An earlier execution has sent this message, and it has ended without an effect.
                 guard derived != nil, error.has(.conflict), accepted == "yes", let timeout else { throw error }

@@ -20,7 +20,10 @@ struct RemoteRun: RunHandle {
         while true {
             var events = RemoteEvents(of: run)
             while try await !events.take().isEmpty {}
-            guard let next = events.successor else { return try events.outcome?.get() ?? ExactJSON.null }
+            guard let next = events.successor else {
+                if case .failure = events.outcome { DerivedKeys.current?.noteFailure(ofRun: self.id) }
+                return try events.outcome?.get() ?? ExactJSON.null
+            }
             run = RemoteRun(id: next, cursor: nil, client: self.client)
         }
     }

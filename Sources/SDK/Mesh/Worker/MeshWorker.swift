@@ -152,7 +152,10 @@ public struct MeshWorker: Service {
         let process = ProcessInfo.processInfo
         var hello: Frame = [
             "type": "hello", "protocol": 1,
-            "features": ["order", "workspace", .string(WorkerFrame.retriesFeature), .string(ServedActor.feature)],
+            "features": [
+                "order", "workspace", .string(WorkerFrame.retriesFeature), .string(WorkerFrame.keptAnswersFeature),
+                .string(ServedActor.feature),
+            ],
             "slots": .integer(self.slots),
             "instance": .string(
                 "swift-\(process.processIdentifier)-\(String(UInt32.random(in: 0 ... .max), radix: 16))"),

@@ -148,6 +148,8 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         let what = "the result of step \(step.key)"
         var start = WorkerFrame.Step(step, once: options.once)
         start.of = options.firstTry
+        // Only the node knows what the earlier tries have sent.
+        start.eager = start.of != nil && self.start.keepsAnswers == true ? true : nil
         start.undo = options.isUndoable ? true : nil
         if step.key.hasPrefix(ClientCalls.prefix) { start.eager = true }
         if let earlier = self.start.earlier, let text = step.input?.canonical, text.contains(self.id.prefix(8)) {
@@ -165,13 +167,17 @@ final class WorkerRun: AgentHost, StepOutput, Work {
             // Another task of the function may have blocked this one until after the stop.
             guard !self.isOver else { throw CancellationError() }
             let running = RunStep(key: step.key, idempotencyKey: order.idempotencyKey, output: self)
-            let origin = self.derivesKeys ? ["step", self.id, step.key, order.idempotencyKey] : nil
+            let earlier = order.requests
+            let origin = ["step", earlier?.run ?? self.id, earlier?.key ?? step.key, order.idempotencyKey]
+            let keys = DerivedKeys(passing: earlier?.failed ?? []) { [derives = self.derivesKeys] in
+                derives ? origin : nil
+            }
             var end = WorkerFrame.Outcome()
             let result: Result<Value, AgentError>
             do {
                 // The value passes through JSON, so that the first execution sees what a replay will see.
                 let value = try await StateChanges.$step.withValue(running) {
-                    try await DerivedKeys.deriving(from: origin) {
+                    try await keys.deriving {
                         guard self.sequencer != nil else { return try await body(running) }
                         return try await withExecutor(globalConcurrentExecutor) { try await body(running) }
                     }
@@ -196,6 +202,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
             }
             end.usage = running.usage.map(FrameUsage.init)
             end.keyed = running.hasReadKey ? true : nil
+            end.failedRequests = self.start.keepsAnswers == true ? keys.failedRequests : nil
             end.clock = HeldGrant.clock
             try self.send(.end(key: step.key, end))
             _ = try await Self.answer(&answers)

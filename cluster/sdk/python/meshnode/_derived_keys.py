@@ -1,33 +1,51 @@
 """Idempotency keys for the requests that a step or a turn sends without one.
 
-A step or a turn that executes again after a crash gets the same keys, so its requests have their effects once. The keys
-are a format (docs/reference/worker-protocol.md, "Derived keys").
+A step or a turn that executes again after a crash gets the same keys, and so does a step's next try. So its requests
+have their effects once. The keys are a format (docs/reference/worker-protocol.md, "Derived keys").
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import hashlib
 import heapq
 import os
 import threading
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextvars import ContextVar
 
 from ._errors import MeshError
 
 _REQUESTS_MAX = 100_000
+_FAILED_MAX = 1000
+_FAILED_KEY_LENGTH = 12
 
 Origin = Callable[[], Sequence[str]]
 """Gives the texts that name a step or a turn. Most of them send nothing, so it is called on demand."""
 
 
-class DerivedKeys:
-    """Numbers the identical requests of one execution of a step or a turn. Its tasks and threads share it."""
+class SentRequests:
+    """What the tries of one step have learned of their requests."""
 
-    def __init__(self, origin: Origin) -> None:
-        self._origin = origin
+    def __init__(self, failed_earlier: Iterable[str] = ()) -> None:
+        self.failed_earlier = frozenset(failed_earlier)
+        self.failed: list[str] = []
+        """The starts of the keys whose requests were refused or have failed. The next try passes over them."""
+        self.has_any = False
+
+    def note_failure(self, key: str) -> None:
+        if len(self.failed) < _FAILED_MAX and key[:_FAILED_KEY_LENGTH] not in self.failed:
+            self.failed.append(key[:_FAILED_KEY_LENGTH])
+
+
+class DerivedKeys:
+    """Numbers the identical requests of one call of a step's function or a turn. Its tasks and threads share it."""
+
+    def __init__(self, origin: Origin, sent: SentRequests | None = None) -> None:
+        self._origin, self.sent = origin, sent
+        self._passed = sent.failed_earlier.union(sent.failed) if sent else frozenset()
         self._process, self._lock = os.getpid(), threading.Lock()
         self._counts: dict[str, int] = {}
         self._returned: dict[str, list[int]] = {}
@@ -45,7 +63,11 @@ class DerivedKeys:
                 return heapq.heappop(returned)
             if (number := self._counts.get(request, 0)) == 0 and len(self._counts) >= _REQUESTS_MAX:
                 return None
+            while self._passed and self.key(request, number)[:_FAILED_KEY_LENGTH] in self._passed:
+                number += 1
             self._counts[request] = number + 1
+            if self.sent is not None:
+                self.sent.has_any = True
             return number
 
     def give_back(self, request: str, number: int) -> None:
@@ -62,8 +84,8 @@ current_keys: ContextVar[DerivedKeys | None] = ContextVar("meshnode_keys", defau
 class deriving:
     """Surrounds a step's function or a turn. Without an origin, the requests in the block get random keys."""
 
-    def __init__(self, origin: Origin | None) -> None:
-        self._keys = DerivedKeys(origin) if origin else None
+    def __init__(self, origin: Origin | None, sent: SentRequests | None = None) -> None:
+        self._keys = DerivedKeys(origin, sent) if origin else None
 
     def __enter__(self) -> None:
         self._outer = current_keys.get()
@@ -71,9 +93,11 @@ class deriving:
 
     def __exit__(self, _: object, error: BaseException | None, __: object) -> None:
         current_keys.set(self._outer)
-        # A canceled plain `def` runs on in its thread, and sends what the next execution will send too.
-        if self._keys is not None and not isinstance(error, asyncio.CancelledError):
-            self._keys.has_ended = True
+        if self._keys is not None:
+            # A canceled plain `def` runs on in its thread, and the other tasks of a failed step run on too. They send
+            # what the next execution will send.
+            has_failed = error is not None and self._keys.sent is not None
+            self._keys.has_ended = not has_failed and not isinstance(error, asyncio.CancelledError)
 
 
 @contextlib.contextmanager
@@ -95,7 +119,15 @@ def key_for(
         # If the code asks again under a new key, a replay could be accepted under this one, and repeat the effect.
         if error._accepted == "no":
             keys.give_back(request, number)
+        elif error._has_failed:
+            on_failure(keys.key(request, number))()
         raise
+
+
+def on_failure(key: str | None) -> Callable[[], None]:
+    """Returns a function that makes the current step's next try send the request with this derived key again."""
+    keys = current_keys.get()
+    return functools.partial(keys.sent.note_failure, key) if key and keys and keys.sent else lambda: None
 
 
 def digest(*parts: str | bytes) -> str:

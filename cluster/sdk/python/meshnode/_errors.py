@@ -27,6 +27,8 @@ class MeshError(Exception):
     """What a node's final response says about the request: `yes`, `no` or `unknown`."""
     _is_refusal = False
     """An actor's own code has chosen the code, so it says nothing about the request."""
+    _has_failed = False
+    """The request was accepted, and an actor has refused it, or its turn or its run has failed."""
 
     def __init__(
         self,

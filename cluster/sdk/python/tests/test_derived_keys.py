@@ -298,12 +298,15 @@ class Search:
 
     @classmethod
     def expected(cls, program: list[Any]) -> list[str]:
-        parts = (([part] if isinstance(part, str) else cls.expected(part)) * cls.times(way) for way, part in program)
-        return [message for part in parts for message in part]
-
-    @staticmethod
-    def times(way: str) -> int:
-        return 2 if way in ("gather", "tries", "tries in memory") else 1
+        """A second try sends only the messages again that have failed, and a turn catches its own failures."""
+        messages = []
+        for way, part in program:
+            inner = [part] if isinstance(part, str) else cls.expected(part)
+            if way == "turn":
+                inner = [each.replace("bad", "caught") for each in inner]
+            again = [each for each in inner if way == "gather" or (way.startswith("tries") and each == "bad")]
+            messages += inner + again
+        return messages
 
     async def execute(self, program: list[Any], ctx: Context | None) -> list[int]:
         """Returns the replies to its asks."""
@@ -348,7 +351,7 @@ class Search:
     async def faults(self, seed: int) -> set[str]:
         chance = random.Random(seed)
         program = self.program(chance, ["gather", "turn", "step", "tries", "tries in memory"])
-        expected = Counter(self.expected(program))
+        expected = Counter(each.replace("caught", "bad") for each in self.expected(program))
         self.log.clear()
         self.places, self.crashes = 0, {chance.randint(1, 2 * expected.total()) for _ in range(3)}
         replies = await self.mesh.call("generated", program)

@@ -324,7 +324,7 @@ test("a run's calls have their effects once across a crash", async () => {
 });
 
 test("a step is not tried again while its call is unanswered, also in a replay", async () => {
-  assert.deepEqual(await crashOnce(mesh.call(insisting, null)), ["step_timeout", "step_timeout", "other", "has_2", 7]);
+  assert.deepEqual(await crashOnce(mesh.call(insisting, null)), ["step_timeout", "step_timeout", "other", "has_1", 7]);
 });
 
 test("the calls of a client in a step have their effects once, by derived keys", async () => {

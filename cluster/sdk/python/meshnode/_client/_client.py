@@ -13,7 +13,7 @@ from urllib.parse import quote
 
 from .. import _tracing
 from .._actors._calls import ActorCall, refuse_in_method, take_message
-from .._derived_keys import key_for
+from .._derived_keys import key_for, on_failure
 from .._errors import Conflict, InvalidInput, InvalidOutput, InvocationMismatch, MeshError, MeshTimeout
 from .._network._address import find_nodes
 from .._network._http import GaveUp, Response, ServerEvent, Transport, segment
@@ -106,9 +106,9 @@ class Client(Schedules, Sessions, Documents):
                 except MeshError as error:
                     _attribute(error, agent_name(name), headers)
                     raise
-            if delivery == "durable":
-                self._note_key_prefix(name, response)
-            return completed(response.json())
+                if delivery == "durable":
+                    self._note_key_prefix(name, response)
+                return completed(response.json())
 
         return outcome(await recorded("call", path, plain, send), output_type(name) if returns is None else returns)
 
@@ -149,7 +149,8 @@ class Client(Schedules, Sessions, Documents):
         with key_for(idempotency_key, path, plain, durable=delivery == "durable") as key:
             headers = self._run_headers(name, session, delivery, key)
             if is_recording():  # A replay reads the same run again, so that run is always durable.
-                root.append(await self._start(name, session, (path, body), (path, plain), idempotency_key, timeout))
+                id, _ = await self._start(name, session, (path, body), (path, plain), idempotency_key, timeout)
+                root.append(id)
                 events = self.get_run(root[0])._events(None, timeout)
             else:
                 events = self._events_either(
@@ -207,8 +208,10 @@ class Client(Schedules, Sessions, Documents):
         posting = {"webhook": webhook, "webhook_secret": webhook_secret}
         options |= {field: value for field, value in posting.items() if value is not None}
         path, body, plain = await self._prepare(name, "send", payload, options, files)
-        id = await self._start(name, session, (path, body), (path, plain), idempotency_key, timeout)
-        return Run(self._transport, id, output_type(name))
+        id, note_failure = await self._start(name, session, (path, body), (path, plain), idempotency_key, timeout)
+        run = Run(self._transport, id, output_type(name))
+        run._on_failure = note_failure
+        return run
 
     def get_run(self, id: str) -> Run:
         """A handle to an existing run. It makes no request."""
@@ -355,9 +358,14 @@ class Client(Schedules, Sessions, Documents):
         plain: Request,
         given: str | None,
         timeout: float | None,
-    ) -> str:
+    ) -> tuple[str, Callable[[], None]]:
+        """Returns the run's id, and a function that tells the current step that the run has failed."""
+        note_failure = on_failure(None)
+
         async def send() -> str:
+            nonlocal note_failure
             with key_for(given, *plain) as key:
+                note_failure = on_failure(None if given else key)
                 headers = {**self._run_headers(agent, session, "durable", key), "Prefer": "respond-async"}
                 try:
                     response = await self._post_either(exact, plain, headers=headers, timeout=timeout)
@@ -367,7 +375,8 @@ class Client(Schedules, Sessions, Documents):
             self._note_key_prefix(agent, response)
             return str(response.json()["id"])
 
-        return await recorded("start", *plain, send)
+        id = await recorded("start", *plain, send)
+        return id, note_failure
 
     def _input_type(self, agent: Target) -> Any:
         return input_type(agent)

@@ -148,6 +148,8 @@ class Run:
         self._path = f"/v1/runs/{segment(id)}"
         self._known: str | None = None
         """The latest run that is known to continue this one."""
+        self._on_failure: Callable[[], None] = lambda: None
+        """Tells the step that has started the run."""
 
     def __repr__(self) -> str:
         return f"Run({self.id!r})"
@@ -311,6 +313,8 @@ class Run:
                         if view.get("questions"):
                             return view
             if not (successor := event.data.get("continued_as")):
+                if event.name != "completed":
+                    self._on_failure()
                 return event.data
             self._known, timeout = event.data.get("latest") or successor, deadline.remaining()
 
@@ -349,9 +353,10 @@ def outcome(run: Mapping[str, Any], returns: Any = None) -> Any:
             details={"questions": questions},
             hint="answer it with mesh.get_run(id).resume(...) or `meshnode runs resume`",
         )
-    if status == "canceled":
-        raise RunCanceled(f"the run {id} of '{agent}' was canceled", agent=agent, request_id=id)
-    raise with_input_errors(from_wire(run.get("error") or {}, agent, id))
+    canceled = RunCanceled(f"the run {id} of '{agent}' was canceled", agent=agent, request_id=id)
+    error = canceled if status == "canceled" else with_input_errors(from_wire(run.get("error") or {}, agent, id))
+    error._has_failed = True
+    raise error
 
 
 async def chunks_of(

@@ -382,7 +382,7 @@ def _failure(node: Address, status: int, content: bytes) -> Exception:
         error._is_refusal = True
     else:
         error = from_wire(problem)
-    error._accepted = accepted
+    error._accepted, error._has_failed = accepted, accepted == "yes" and status in (422, 429, 502)
     return error
 
 

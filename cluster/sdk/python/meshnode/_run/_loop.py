@@ -37,7 +37,8 @@ def prepare_loop(loop: asyncio.AbstractEventLoop) -> list[str]:
     """Lets executions know their tasks, callbacks and timeouts. Returns the worker's features on this loop."""
     install_task_factory(loop)
     _patches.replace_asyncio_sets(_new_set)
-    return ["diagnostics", "retries", *(("order", FEATURE) if _patches.hook_loop(loop, _call_soon, _call_at) else ())]
+    ordered = ("order", FEATURE) if _patches.hook_loop(loop, _call_soon, _call_at) else ()
+    return ["diagnostics", "retries", "kept_answers", *ordered]
 
 
 def _call_soon(

@@ -136,6 +136,8 @@ class StepScope:
     """Its function has done something that depends on the run's `Format`."""
     departures: tuple[str, ...] = ()
     """What `Format.note_departure` has put off until the function takes a step."""
+    is_later_try: bool = False
+    """It or a step around it has had an earlier try, among whose steps the node looks for those inside it."""
     unanswered: set[str] = field(default_factory=set)
     """The keys of the actor steps inside it whose outcome is unknown. Another try would send their messages again."""
 

@@ -16,7 +16,7 @@ from typing import Any
 from pydantic import PydanticUserError, TypeAdapter
 
 from .. import _tracing
-from .._derived_keys import Origin, deriving
+from .._derived_keys import Origin, SentRequests, deriving
 from .._errors import InvalidOutput
 from .._state._files import View, current_view
 from .._values import _exceptions, _json, _outcomes, _results, _shown
@@ -56,6 +56,10 @@ class ActiveStep:
     """A call of its function has timed out or lost a connection, so a failure may still have had an effect."""
     unanswered: set[str] = field(default_factory=set)
     """As in `StepScope`."""
+    is_later_try: bool = False
+    """As in `StepScope`."""
+    origin: Origin | None = None
+    sent: SentRequests = field(default_factory=SentRequests)
     spare_input: Any = None
     """The input of a `once` step, which is shown only if its outcome is unknown."""
     shown: dict[str, Any] = field(default_factory=dict)
@@ -145,6 +149,9 @@ async def run_step(
             await on_value(value)
         return value
 
+    is_later_try = "of" in fields or (scope.step is not None and scope.step.is_later_try)
+    if is_later_try and execution.frame.get("keeps_answers"):
+        fields = {**fields, "eager": True}  # Only the node knows the earlier tries, so no grant covers the step.
     with watching(execution, key, data) as changes:
         fields = changes.step_fields(fields, without_digest)
         try:
@@ -161,11 +168,14 @@ async def run_step(
         step = ActiveStep(key, answer["idempotency_key"], answer.get("traceparent"), unanswered=unanswered)
         step.is_recorded, step.is_once = execution.handler.records_steps, "once" in fields
         step.wants_arguments = execution.handler.records_arguments or answer.get("record_input", False)
+        earlier = answer.get("requests") or {}
+        step.origin, step.sent = _origin(execution, step, earlier), SentRequests(earlier.get("failed", ()))
+        step.is_later_try = is_later_try
         inner = scope.below(key)
         if "serves" in fields:
             inner.served = ServedCall(key, fields["serves"])
         try:
-            with _tracing.continuing(step.traceparent), changes.executing(), deriving(_origin(execution, step)):
+            with _tracing.continuing(step.traceparent), changes.executing():
                 result = await _execute(execution, inner, step, body, retry)
             await changes.settle()
             recorded, value = _results.record(result, adapter, what, keep_types)
@@ -182,12 +192,12 @@ async def run_step(
         return value
 
 
-def _origin(execution: Execution, step: ActiveStep) -> Origin | None:
-    """The tries in memory share it, since a replay counts them from the start."""
-    run, key = execution.frame["run"], step.idempotency_key
+def _origin(execution: Execution, step: ActiveStep, earlier: Mapping[str, Any]) -> Origin | None:
+    """All tries share it. The node names that of a try which it has recorded, in this run or in an earlier one."""
     if not execution.frame.get("derives_keys"):
         return None
-    return lambda: ("step", run, step.key, key() if callable(key) else key)
+    run, first, key = earlier.get("run", execution.frame["run"]), earlier.get("key", step.key), step.idempotency_key
+    return lambda: ("step", run, first, key() if callable(key) else key)
 
 
 def tool_fields(execution: Execution, name: str, arguments: str) -> dict[str, Any]:
@@ -234,6 +244,7 @@ async def _execute(
     order = execution.order
     is_resumed = order is not None and not order.is_live and order.encloses(step.key)
     scope.step = own = StepScope(step.key, is_resumed=is_resumed, unanswered=step.unanswered)
+    own.is_later_try = step.is_later_try
     current_scope.set(scope)
     current_step.set(step)
     outer_view = current_view.get(None) or View(execution.files)
@@ -245,7 +256,7 @@ async def _execute(
     async def attempt() -> Any:
         cancels = cancel_count(task)
         try:
-            with execution.containing_exit(), execution.children.owning():
+            with execution.containing_exit(), execution.children.owning(), deriving(step.origin, step.sent):
                 result = await body()
             execution.files.flush(step.changed_files)
             return result
@@ -274,6 +285,9 @@ async def _execute(
                     execution.send("reset", step.key, {})
                 await asyncio.sleep(pause_after(failure, next(pauses)))
                 step.note_failure(failure, started, ended)
+                if own.has_steps and execution.frame.get("keeps_answers"):
+                    own.is_later_try = True
+                    execution.send("again", step.key, {})
         return await attempt()
     except Exception as error:
         await hand_over_if_signaled(execution, error)
@@ -295,6 +309,8 @@ async def _record(execution: Execution, step: ActiveStep, changes: StepChanges, 
     fields = changes.end_fields({**outcome, **step.shown, **step.usage.fields()})
     if step.is_keyed:
         fields["keyed"] = True
+    if step.sent.has_any and execution.frame.get("keeps_answers"):
+        fields["failed_requests"] = step.sent.failed
     if cancel_count() > step.cancels:
         note_ignored(execution, step.key)
     try:

@@ -157,7 +157,7 @@ class _API:
         return await self._stream(request, self._run(request))
 
     async def cancel(self, request: web.Request) -> web.Response:
-        (run := self._run(request).latest()).stop({}, "canceled")
+        (run := self._run(request).latest()).cancel_run()
         return web.json_response(run.view())
 
     async def signal(self, request: web.Request) -> web.Response:

@@ -17,6 +17,7 @@ from ._model import as_step, is_tool_use
 from ._peer import Peer
 from ._replay import differs, first_unasked, version_of
 from ._runs import FakeRun, Step, context_with, failure
+from ._tries import EarlierTries
 
 _ANSWERED = ("step", "call", "chat", "mcp", "search", "sleep", "ask", "receive", "actor")
 _CATCH_UP_SECONDS = 2
@@ -33,6 +34,7 @@ class FakeAttempt:
         self._asked: set[str] = set()
         self._skipped: list[str] = []
         self._barriers = 0
+        self._tries = EarlierTries(run.steps)
         self._is_other_code = False
         self._dialogs: dict[str, list[Frame]] = {}
         """All messages of a chat up to each of its frames, by the frame's key."""
@@ -51,6 +53,7 @@ class FakeAttempt:
         if "actor" in root.request:
             given["actor"] = root.request["actor"]
         given["conversation"] = given["derives_keys"] = True
+        given["keeps_answers"] = "kept_answers" in peer.hello.get("features", ())
         given["diagnostics"], run.reports.difference = True, None
         if files := run.request.get("files"):
             given["files"] = [_describe(file) for file in files]
@@ -99,6 +102,8 @@ class FakeAttempt:
             run.order.notes.append(frame["events"])
         elif kind == "skip":
             self._skipped.append(key)
+        elif kind == "again":
+            self._tries.begin(key)
         elif kind == "stall":
             self._diverge(frame["reason"])
         elif kind == "end":
@@ -132,6 +137,8 @@ class FakeAttempt:
         frame = as_step(frame)
         known = run.steps.get(key)
         self._asked.add(key)
+        if known:
+            self._tries.note(known)
         if frame["type"] == "chat":
             self._dialogs[key] = (self._dialogs[frame["after"]] if "after" in frame else []) + frame["messages"]
         if known and not differs(known.frame, frame):
@@ -149,6 +156,8 @@ class FakeAttempt:
             pass  # The handler of a stopped run begins nothing new.
         elif not run.crashes(key, "before"):
             step = run.steps.setdefault(key, Step(frame, run.timestamp(), call=self._call_of(frame)))
+            if not known and self._is_decided_by_earlier_try(key, step):
+                return
             if frame["type"] in ("chat", "mcp", "search"):
                 return self._execute(key, lambda: self._answer(key, frame), is_new=not known)
             if frame.get("begun"):
@@ -159,7 +168,9 @@ class FakeAttempt:
                         del run.steps[key]
                     run.awaited.add(key)
                     return
-                given = {"key": key, "idempotency_key": f"{run.identity}:{frame.get('of', key)}"}
+                given: Frame = {"key": key, "idempotency_key": f"{run.identity}:{step.slot}"}
+                if step.requests:
+                    given["requests"] = {"run": run.id, **step.requests}
                 return self._execute(key, lambda: run.send("execute", **given), is_new=not known)
             run.awaited.add(key)
             if frame["type"] == "step":
@@ -168,6 +179,21 @@ class FakeAttempt:
                 self._start_wait(key, step)
             elif step.child is not None and frame.get("stream"):
                 run.forward_all(step.child)
+
+    def _is_decided_by_earlier_try(self, key: str, step: Step) -> bool:
+        """Ends a new step that must not execute."""
+        run = self.run
+        step.is_read = step.frame["type"] == "actor" and run.node._is_read(step.frame)
+        found = self._tries.place(step)
+        self._tries.note(step)
+        if found is None or found[0] == "again":
+            return False
+        verdict, earlier = found
+        problem = f"the step '{key}' may have taken effect as '{earlier.frame['key']}', in an earlier try"
+        run.awaited.add(key)
+        run.announce(key)
+        run.resolve(key, earlier.result or {} if verdict == "kept" else failure("outcome_unknown", problem))
+        return True
 
     def _call_of(self, frame: Frame) -> Frame | None:
         """The call that the frame names, or else that of the nearest step around it."""
@@ -255,6 +281,8 @@ class FakeAttempt:
         if run.crashes(key, "unrecorded"):
             return False
         run.steps[key].result = {name: frame[name] for name in ("value", "error", "files", "changes") if name in frame}
+        run.steps[key].failed_requests = frame.get("failed_requests", [])
+        run.steps[key].is_marked = "keyed" in frame or "failed_requests" in frame
         if run.steps[key].frame.get("undo") and "error" not in frame:
             run.effects.append(key)
         run.announce(key, has_ended=True)

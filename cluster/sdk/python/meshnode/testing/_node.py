@@ -260,6 +260,10 @@ class FakeNode:
             raise ValueError(f"no actor has the path {path}")
         return actor
 
+    def _is_read(self, frame: Frame) -> bool:
+        actor = self.actor(frame["path"])
+        return actor is not None and frame.get("wait", True) and frame.get("method") in actor.rules.reads
+
     def _call_actor(self, run: FakeRun, key: str) -> None:
         call_from_run(self, run, key)
 

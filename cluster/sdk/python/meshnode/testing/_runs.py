@@ -53,6 +53,20 @@ class Step:
     chunks: list[Any] = field(default_factory=list)
     call: Frame | None = None
     """The call of a model that it serves."""
+    slot: str = ""
+    """The key of the first step that has had its effect, which its idempotency key is made of."""
+    requests: Frame | None = None
+    """The member of `execute`, if it has had an earlier try."""
+    failed_requests: list[str] = field(default_factory=list)
+    is_marked: bool = False
+    """It has read its idempotency key, or has sent a request."""
+    is_read: bool = False
+    """It calls a read-only method."""
+
+    def follow(self, earlier: Step) -> None:
+        """Takes the place of a step of an earlier try."""
+        requests = earlier.requests or {"key": earlier.frame["key"], "failed": []}
+        self.slot, self.requests = earlier.slot, requests | {"failed": requests["failed"] + earlier.failed_requests}
 
     @property
     def is_open(self) -> bool:
@@ -91,6 +105,7 @@ class RunHost(Protocol):
     def now(self) -> float: ...
     def passes(self, boundary: Boundary) -> bool: ...
     def _call_actor(self, run: FakeRun, key: str) -> None: ...
+    def _is_read(self, frame: Frame) -> bool: ...
 
 
 def failure(code: str, message: str) -> Frame:
@@ -246,6 +261,18 @@ class FakeRun:
             self.cancel(key)
         self.undoing, self.due = Undoing(outcome, status), None
         self._continue_undo()
+
+    def cancel_run(self) -> None:
+        """A real node starts a further run to undo one that has failed. Here it opens again."""
+        if self.outcome is not None and self.outcome["status"] == "failed" and not self.undoing:
+            if failed := [step.child for step in self.steps.values() if step.child and step.status == "failed"]:
+                failed[-1].latest().cancel_run()
+            if self.effects:
+                self.outcome = None
+                self.events[:] = [
+                    (name, event) for name, event in self.events if (name, event["run"]) != ("failed", self.id)
+                ]
+        self.stop({}, "canceled")
 
     def signal(self, name: str, input: Any) -> None:
         self.signals.append((next(_ARRIVALS), name, input))

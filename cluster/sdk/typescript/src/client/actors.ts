@@ -85,6 +85,7 @@ async function post(transport: Transport, verb: "call" | "send", call: Call, opt
           headers,
           waits: verb === "call",
           onRefusal: derived?.giveBack,
+          onFailure: derived?.noteFailure,
           onConflict,
         };
         return await transport.json({ method: "POST", ...request }, deadline);

@@ -13,7 +13,7 @@ import { Deadline, type WaitOptions } from "./deadline.ts";
 import { currentRecorder, derivedKey, idempotencyKey, recorded, refuseInTurn } from "./keys.ts";
 import { KVStore } from "./kv.ts";
 import { KeyPrefixes } from "./prefixes.ts";
-import { chunksOf, completed, outcome, pathOf, Run, type StreamOptions } from "./run.ts";
+import { chunksOf, completed, notingFailure, outcome, pathOf, Run, type Streamed, type StreamOptions } from "./run.ts";
 import { Session } from "./session.ts";
 import { Store } from "./store.ts";
 import { type PublishOptions, publish, type SubscribeOptions, subscribe } from "./subjects.ts";
@@ -147,7 +147,7 @@ export class Client {
       const answer = await this.#transport.json<RunInfo>({ ...request, waits: true }, deadline).catch((error) => {
         throw attributed(error, agent, request);
       });
-      return completed(answer);
+      return completed(notingFailure(answer, request.onFailure));
     });
     return (await outcome(run, agent)) as Output;
   }
@@ -168,11 +168,10 @@ export class Client {
     const deadline = new Deadline(`the stream of '${nameOf(agent)}'`, options, CALL_MS);
     const plain = await this.#runRequest(agent, input, options);
     // A replay reads the same run again.
-    const run: { id?: string } = currentRecorder.find?.()
-      ? { id: await this.#start(agent, plain, options, deadline) }
-      : {};
+    const run: Streamed = currentRecorder.find?.() ? await this.#start(agent, plain, options, deadline) : {};
     const resumed = () => `${pathOf(run.id ?? "")}/events`;
-    const request = run.id ? { path: resumed() } : this.#withKey(plain, options);
+    const request: Request = run.id ? { path: resumed() } : this.#withKey(plain, options);
+    run.onFailure ??= request.onFailure;
     const events = this.#transport.events(request, deadline, undefined, resumed);
     try {
       yield* chunksOf(this.#transport, events, run, deadline, options) as AsyncGenerator<Chunk>;
@@ -190,7 +189,8 @@ export class Client {
     checkOptions(options, `${CALLING} ${START_FIELDS}`, "start");
     const deadline = new Deadline(`the start of '${nameOf(agent)}'`, options);
     const request = await this.#runRequest(agent, input, options);
-    return new Run(this.#transport, await this.#start(agent, request, options, deadline), agent);
+    const { id, onFailure } = await this.#start(agent, request, options, deadline);
+    return new Run(this.#transport, id, agent, onFailure);
   }
 
   /**
@@ -349,15 +349,23 @@ export class Client {
     return { path, body: `{${fields.join(",")}}` };
   }
 
-  #start(agent: Named, plain: RunRequest, options: CallOptions, deadline: Deadline): Promise<string> {
-    return recorded("start", plain, async () => {
+  async #start(
+    agent: Named,
+    plain: RunRequest,
+    options: CallOptions,
+    deadline: Deadline,
+  ): Promise<Streamed & { id: string }> {
+    let onFailure: (() => void) | undefined;
+    const id = await recorded("start", plain, async () => {
       const request = this.#withKey(plain, options);
+      onFailure = request.onFailure;
       const headers = { ...request.headers, Prefer: "respond-async" };
       const run = await this.#transport.json<RunInfo>({ ...request, headers }, deadline).catch((error) => {
         throw attributed(error, agent, request);
       });
       return run.id;
     });
+    return { id, onFailure };
   }
 
   #withKey({ path, body }: RunRequest, options: CallOptions): Request {
@@ -365,7 +373,15 @@ export class Client {
     const derived = options.idempotencyKey === undefined ? derivedKey(path, body) : undefined;
     const headers = { "Idempotency-Key": derived?.key ?? idempotencyKey(options.idempotencyKey, prefix) };
     const onHeaders = (answer: Headers) => this.#prefixes.note(path, answer);
-    return { method: "POST", path, body, headers, onHeaders, onRefusal: derived?.giveBack };
+    return {
+      method: "POST",
+      path,
+      body,
+      headers,
+      onHeaders,
+      onRefusal: derived?.giveBack,
+      onFailure: derived?.noteFailure,
+    };
   }
 }
 

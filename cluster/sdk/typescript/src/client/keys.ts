@@ -19,6 +19,8 @@ export interface DerivedKey {
   key: string;
   /** The node has refused the request, so the next identical one gets this key. A replay then repeats no effect. */
   giveBack(): void;
+  /** An actor has refused the request, or its turn or its run has failed. The step's next try sends it again. */
+  noteFailure(): void;
 }
 
 interface KeySource {

@@ -57,9 +57,12 @@ export class Run<Output = unknown, Chunk = unknown> {
   readonly #path: string;
   /** Its definition or its name, if that is known. */
   readonly #agent: unknown;
+  /** Tells the step that has started the run. */
+  readonly #onFailure: (() => void) | undefined;
 
   /** @internal */
-  constructor(transport: Transport, id: string, agent?: unknown) {
+  constructor(transport: Transport, id: string, agent?: unknown, onFailure?: () => void) {
+    this.#onFailure = onFailure;
     this.#agent = agent;
     this.id = id;
     this.#transport = transport;
@@ -113,13 +116,15 @@ export class Run<Output = unknown, Chunk = unknown> {
 
   /** Waits until the run has ended or needs input. */
   async wait(options: WaitOptions = {}): Promise<RunInfo<Output>> {
-    return this.#typed(await settle(this.#transport, this.id, this.#deadline(options, [], Infinity), true));
+    const run = await settle(this.#transport, this.id, this.#deadline(options, [], Infinity), true);
+    return this.#typed(notingFailure(run, this.#onFailure));
   }
 
   /** Waits until the run has ended, also while it needs input. Returns its output, or throws its error. */
   async result(options: WaitOptions = {}): Promise<Output> {
     const deadline = this.#deadline(options, [], Infinity);
-    const read = async () => completed(await settle(this.#transport, this.id, deadline, false));
+    const read = async () =>
+      completed(notingFailure(await settle(this.#transport, this.id, deadline, false), this.#onFailure));
     // The run may have expired when its caller is replayed.
     return outcome(await recorded("result", { path: this.#path }, read, false), this.#agent) as Output;
   }
@@ -141,7 +146,8 @@ export class Run<Output = unknown, Chunk = unknown> {
   async *stream(options: StreamOptions = {}): AsyncGenerator<Chunk> {
     const deadline = this.#deadline(options, ["onReset", "onQuestion"], Infinity);
     const events = this.#transport.events({ path: `${this.#path}/events` }, deadline);
-    yield* chunksOf(this.#transport, events, { id: this.id }, deadline, options) as AsyncGenerator<Chunk>;
+    const run = { id: this.id, onFailure: this.#onFailure };
+    yield* chunksOf(this.#transport, events, run, deadline, options) as AsyncGenerator<Chunk>;
   }
 
   /** Answers a question. The error's code is `invalid_input` if the answer does not fit, and `conflict` if it is late. */
@@ -270,6 +276,18 @@ export function completed(run: RunInfo): RunInfo {
   return { id, agent, status, output } as RunInfo;
 }
 
+/** @internal The run whose chunks are read. */
+export interface Streamed {
+  id?: string;
+  onFailure?: (() => void) | undefined;
+}
+
+/** @internal Calls `onFailure` if the run has failed or was canceled. */
+export function notingFailure(run: RunInfo, onFailure: (() => void) | undefined): RunInfo {
+  if (run.status === "failed" || run.status === "canceled") onFailure?.();
+  return run;
+}
+
 /** @internal The output of a run that has ended or needs input. Throws its error. */
 export function outcome({ id: run, agent, status, output, error, questions }: RunInfo, definition?: unknown): unknown {
   if (status === "completed") return outputOf(definition, output, `the output of the run ${run}`);
@@ -288,7 +306,7 @@ export function outcome({ id: run, agent, status, output, error, questions }: Ru
 export async function* chunksOf(
   transport: Transport,
   first: AsyncGenerator<RunEvent>,
-  current: { id?: string },
+  current: Streamed,
   deadline: Deadline,
   { onReset, onQuestion }: StreamOptions,
 ): AsyncGenerator<unknown> {
@@ -304,7 +322,7 @@ export async function* chunksOf(
       let chunks: unknown[] | undefined = [];
       end = endOf(event, current.id);
       if (end) {
-        if (end.status !== "completed") outcome(end);
+        if (end.status !== "completed") outcome(notingFailure(end, current.onFailure));
         if (!filter.isComplete) chunks = undefined;
       } else if (event.name === "chunk")
         chunks = filter.accept(event.step, exact(event.data, `a chunk of ${event.run}`));

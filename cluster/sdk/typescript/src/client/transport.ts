@@ -26,6 +26,8 @@ export interface Request {
   onHeaders?: (headers: Headers) => void;
   /** Is called if the request fails because a node has not accepted it, for another reason than a timeout. */
   onRefusal?: (() => void) | undefined;
+  /** Is called if the request was accepted, and an actor has refused it or its turn or its run has failed. */
+  onFailure?: (() => void) | undefined;
   /** Is called with the error's message if the key belongs to an accepted request that has no outcome to repeat. */
   onConflict?: (message: string) => void;
 }
@@ -189,6 +191,7 @@ export class Transport {
       this.#token?.discard(renewed);
       if (!isRenewed && !isStream(body)) return this.#send(node, request, deadline, connection, limitMs, true);
     }
+    if ([422, 429, 502].includes(status) && problem.accepted === "yes") request.onFailure?.();
     if (status === 422 && problem.accepted === "yes") throw fromActor(problem);
     if (status === 409 && problem.accepted === "yes") request.onConflict?.(problem.message);
     const isBusy = status === 429 && problem.accepted !== "yes" && problem.code !== "budget_exceeded";

@@ -1,19 +1,30 @@
-// Idempotency keys for the requests that a step sends without one. A step that executes again after a crash gets the same
+// Idempotency keys for the requests that a step sends without one. After a crash and in its next try, a step gets the same
 // keys, so its requests have their effects once. They are a format (docs/reference/worker-protocol.md, "Derived keys").
 
 import { hash } from "node:crypto";
 import type { DerivedKey } from "../client/keys.ts";
 
 const REQUESTS_MAX = 100_000;
+const FAILED_MAX = 1000;
+const FAILED_KEY_LENGTH = 12;
 
 /** Numbers the identical requests of one execution of a step. */
 export class DerivedKeys {
   readonly #origin: () => string[];
   readonly #requests = new Map<string, { count: number; returned: number[] }>();
+  /** The starts of the keys whose requests have failed in earlier tries, and in this one. */
+  readonly #passed: Set<string>;
+  readonly #failed = new Set<string>();
 
   /** `origin` gives the texts that name the step. Most steps send nothing, so it is called on demand. */
-  constructor(origin: () => string[]) {
+  constructor(origin: () => string[], failedEarlier: string[] = []) {
     this.#origin = origin;
+    this.#passed = new Set(failedEarlier);
+  }
+
+  /** For the step's `end` frame. Undefined if it has derived no key. */
+  get failedRequests(): string[] | undefined {
+    return this.#requests.size > 0 ? [...this.#failed] : undefined;
   }
 
   /** The key with the lowest free number, unless there are too many different requests. */
@@ -22,8 +33,14 @@ export class DerivedKeys {
     const numbers = this.#requests.get(request) ?? { count: 0, returned: [] };
     if (numbers.count === 0 && this.#requests.size >= REQUESTS_MAX) return undefined;
     this.#requests.set(request, numbers);
-    const number = numbers.returned.sort((a, b) => b - a).pop() ?? numbers.count++;
-    return { key: digest(...this.#origin(), request, `${number}`), giveBack: () => numbers.returned.push(number) };
+    while (true) {
+      const number = numbers.returned.sort((a, b) => b - a).pop() ?? numbers.count++;
+      const key = digest(...this.#origin(), request, `${number}`);
+      const start = key.slice(0, FAILED_KEY_LENGTH);
+      if (this.#passed.has(start)) continue;
+      const noteFailure = () => void (this.#failed.size < FAILED_MAX && this.#failed.add(start));
+      return { key, giveBack: () => numbers.returned.push(number), noteFailure };
+    }
   }
 }
 

@@ -181,7 +181,8 @@ export class Execution implements Host<Scope> {
       this.#feed(request, frame);
     } else if (request && type === "execute") {
       const [idempotencyKey, traceparent] = [() => frame.idempotency_key ?? "", () => frame.traceparent ?? undefined];
-      setImmediate(() => this.#execute(request, { idempotencyKey, traceparent, wantsInput: !!frame.record_input }));
+      const permit = { idempotencyKey, traceparent, wantsInput: !!frame.record_input, requests: frame.requests };
+      setImmediate(() => this.#execute(request, permit));
     } else if (request && type === "absent") {
       const isBlind = request.step && request.step.plan.fields.digest === undefined && request.scope.isConcurrent;
       // With `retries`, the node itself stops before a step that is in doubt.

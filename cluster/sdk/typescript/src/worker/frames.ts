@@ -11,6 +11,13 @@ export interface Outcome {
   error?: WireError | null;
 }
 
+/** The run and the step key from which an earlier try has derived its keys, and the keys to pass over. */
+export interface EarlierRequests {
+  run: string;
+  key: string;
+  failed: string[];
+}
+
 /** The call of a model that a step executes: the key of the model's step, and the call's position in its reply. */
 export interface Serves {
   step: string;
@@ -32,6 +39,7 @@ export interface Frame extends Outcome {
   until?: number;
   after?: number;
   idempotency_key?: string;
+  requests?: EarlierRequests;
   traceparent?: string | null | undefined;
   record_input?: boolean | undefined;
   replayed?: boolean;
@@ -61,6 +69,7 @@ export interface RunFrame extends Frame {
   diagnostics?: boolean;
   retries?: boolean;
   derives_keys?: boolean;
+  keeps_answers?: boolean;
   earlier?: string[];
   undo?: string[];
   order?: {

@@ -1,7 +1,7 @@
 // Decides whether a step may begin without asking the node, which saves a round trip.
 
 import { sipHash } from "../nodes.ts";
-import type { Fields, Frame, RunFrame } from "./frames.ts";
+import type { EarlierRequests, Fields, Frame, RunFrame } from "./frames.ts";
 
 const SIP_KEY = 0x6d6573686e6f6465n;
 let lastOffset = Date.now() - performance.now();
@@ -27,6 +27,7 @@ export interface Permit {
   idempotencyKey(): string;
   traceparent(): string | undefined;
   wantsInput: boolean;
+  requests?: EarlierRequests | undefined;
 }
 
 export class Grant {

@@ -37,6 +37,7 @@ export interface StepTry<S> {
   readonly unawaited: Unawaited;
   /** The keys of the actor steps inside it whose outcome is unknown. Another try would send their messages again. */
   readonly unanswered: Set<string>;
+  readonly isLaterTry: boolean;
   readonly hasTimeout: boolean;
   readonly isWaiting: boolean;
   readonly isOver: boolean;

@@ -154,7 +154,10 @@ export async function takeStep(scope: Scope, first: string, plan: StepPlan): Pro
   for (let [attempt, key] = [1, first]; ; key = `${first}~${++attempt}`) {
     if (undo) execution.undo?.expect(key, plan);
     const step = new ActiveStep(scope, key, attempt, plan);
-    const outcome = await scope.request("step", key, attempt > 1 ? { ...fields, of: first } : fields, signal, step);
+    const own = attempt > 1 ? { ...fields, of: first } : fields;
+    // Only the node knows the earlier tries, so no grant covers a later one or the steps inside it.
+    const isAsked = execution.frame.keeps_answers && step.isLaterTry;
+    const outcome = await scope.request("step", key, isAsked ? { ...own, eager: true } : own, signal, step);
     const lost = Array.isArray(outcome.changes) && scope.changes.missing(outcome.changes as Change[]);
     if (lost) {
       const fix = "make that change in the function before the step, or cancel the run";
@@ -191,7 +194,7 @@ export class ActiveStep implements StepTry<Scope> {
   hasChunks = false;
   /** What the `end` frame has said. */
   outcome: Outcome | undefined;
-  /** They last until its function returns. An aborted function runs on, and sends what the next execution sends too. */
+  /** They last until its function succeeds. After an abort or an error its tasks send what the next try sends too. */
   keys: DerivedKeys | undefined;
   isOver = false;
   readonly #attempt: number;
@@ -205,6 +208,11 @@ export class ActiveStep implements StepTry<Scope> {
   constructor(outer: Scope, key: string, attempt: number, plan: StepPlan) {
     [this.outer, this.key, this.#attempt, this.plan] = [outer, key, attempt, plan];
     this.#asCaller = plan.asCaller ?? AsyncLocalStorage.snapshot();
+  }
+
+  /** It or a step around it has had an earlier try. */
+  get isLaterTry(): boolean {
+    return this.#attempt > 1 || this.outer.step?.isLaterTry === true;
   }
 
   get hasTimeout(): boolean {
@@ -226,8 +234,9 @@ export class ActiveStep implements StepTry<Scope> {
     const { timeoutMs } = this.plan.options;
     const scope = new Scope(this.outer.execution, `${shortened(this.key, 256)}/`, this);
     this.#scope = scope;
-    const { run, derives_keys } = this.outer.execution.frame;
-    if (derives_keys) this.keys = new DerivedKeys(() => ["step", run, this.key, permit.idempotencyKey()]);
+    const { frame } = this.outer.execution;
+    const { run, key, failed } = permit.requests ?? { run: frame.run, key: this.key, failed: [] };
+    if (frame.derives_keys) this.keys = new DerivedKeys(() => ["step", run, key, permit.idempotencyKey()], failed);
     const controller = () => this.#signalController();
     const readKey = () => {
       this.#isKeyed = true;
@@ -267,10 +276,10 @@ export class ActiveStep implements StepTry<Scope> {
         "invalid_output",
       );
       this.#end({ value }, permit);
+      this.keys = undefined;
     } catch (error) {
       this.#fail(error, permit);
     }
-    this.keys = undefined;
   }
 
   abort(reason: unknown = new DOMException("the run has ended or left this worker", "AbortError")): void {
@@ -327,7 +336,9 @@ export class ActiveStep implements StepTry<Scope> {
     const isUnsettled = options.once && outcome.error?.details?.outcome === "unknown";
     const isShown = (shown?.always || permit.wantsInput || isUnsettled) && execution.definition.recordSteps !== false;
     const input = isShown ? shown?.input : undefined;
-    execution.end(this, { ...outcome, changes, usage: this.usage, input, keyed: this.#isKeyed || undefined });
+    const failed_requests = execution.frame.keeps_answers ? this.keys?.failedRequests : undefined;
+    const keyed = this.#isKeyed || undefined;
+    execution.end(this, { ...outcome, changes, usage: this.usage, input, keyed, failed_requests });
   }
 }
 

@@ -72,7 +72,7 @@ export function serviceOf(agents: Iterable<Served>, options: WorkerOptions): Ser
     protocol: 1,
     instance: `${hostname()}-${process.pid}-${crypto.randomUUID().slice(0, 8)}`,
     slots: count(options.slots ?? 64, "slots"),
-    features: ["order", "diagnostics", "retries", "actor_methods"],
+    features: ["order", "diagnostics", "retries", "actor_methods", "kept_answers"],
     agents: [...definitions.values()].map((each) => ({ ...each.contract, source: sourceDigest(each) })),
     actors: [...actors.values()].map((each) => each.contract),
     worker: process.env.MESHNODE_WORKER || undefined,

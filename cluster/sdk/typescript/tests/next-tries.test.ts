@@ -1,0 +1,101 @@
+// A step's next try and a retry keep the answers of its earlier tries.
+
+import assert from "node:assert/strict";
+import { after, test } from "node:test";
+import { Client } from "../src/index.ts";
+import { startTestMesh } from "../src/testing.ts";
+import { actor, agent, type Context, MeshError, method } from "../src/worker/index.ts";
+
+const seen = new Set<string>();
+const isFirst = (name: string) => !seen.has(name) && !!seen.add(name);
+let effects: string[] = [];
+let isDown = false;
+const happen = (item: string) => effects.push(item) && item;
+
+const account = actor({
+  path: "/accounts/{user}",
+  state: { type: "object", properties: {} },
+  methods: {
+    look: method({ readonly: true, run: () => happen("look") }),
+    debit: method({
+      input: { type: "object", properties: { item: { type: "string" } }, required: ["item"] },
+      run({ item }) {
+        if (item === "refused" && isFirst(item)) throw new MeshError("busy");
+        return happen(item);
+      },
+    }),
+  },
+});
+
+const mailer = agent({
+  name: "mailer",
+  run: (_, ctx) => ctx.step("mail", () => (isFirst("mail") ? Promise.reject(new Error("down")) : happen("mail"))),
+});
+
+async function inTurn(take: (item: string) => PromiseLike<unknown>): Promise<unknown[]> {
+  return [await take("a"), await take("a"), await take("refused")];
+}
+
+const pay = (ctx: Context, item: string) =>
+  ctx.step("pay", () => (item === "b" && isFirst(item) ? Promise.reject(new Error("down")) : happen(item)), {
+    once: true,
+  });
+
+const cases: Record<string, [(ctx: Context) => PromiseLike<unknown>, string[]]> = {
+  ask: [() => inTurn((item) => client.ask(account.at("ask").debit({ item }))), ["a", "a", "refused"]],
+  call: [(ctx) => inTurn((item) => ctx.actor(account, "call").debit({ item })), ["a", "a", "refused"]],
+  inner: [(ctx) => ctx.step("inner", async () => [await client.ask(account.at("in").debit({ item: "a" }))]), ["a"]],
+  run: [async () => [await client.call(mailer, null)], ["mail"]],
+  started: [async () => [await (await client.start(mailer, null)).result()], ["mail"]],
+  once: [async (ctx) => [await pay(ctx, "a")], ["a"]],
+};
+
+const hidden = async (ctx: Context) => {
+  const outcomes = await Promise.allSettled(["a", "b", "c"].map((item) => pay(ctx, item)));
+  return outcomes.map((each) => (each.status === "fulfilled" ? each.value : "failed"));
+};
+
+const tried = agent({
+  name: "tried",
+  input: { type: "string" },
+  run: (name, ctx) =>
+    ctx.step(
+      "outer",
+      async () => {
+        const result = await (name === "read" ? ctx.actor(account, "read").look() : (cases[name]?.[0] ?? hidden)(ctx));
+        if (isFirst("receipt") || isDown) throw new Error("the receipt has failed");
+        return result;
+      },
+      { retry: { attempts: 3, delayMs: 0 } },
+    ),
+});
+
+const mesh = await startTestMesh({ agents: [tried, mailer, account] });
+after(() => mesh.stop());
+const client: Client = new Client({ url: mesh.node.url, token: mesh.node.token });
+
+function begin(name: string, fails = false) {
+  seen.clear();
+  [effects, isDown] = [[], fails];
+  return mesh.start(tried, name);
+}
+
+for (const [name, [, expected]] of Object.entries(cases)) {
+  test(`only what has failed is sent again: ${name}`, async () => {
+    assert.deepEqual([await (await begin(name)).result(), effects], [expected, expected]);
+    const failed = await begin(name, true);
+    await assert.rejects(failed.result(), /the receipt has failed/);
+    isDown = false;
+    assert.deepEqual([await (await failed.retry()).result(), effects], [expected, expected]);
+  });
+}
+
+test("concurrent once steps without an input keep their own results", async () => {
+  assert.deepEqual(await (await begin("hidden")).result(), ["a", "b", "c"]);
+  assert.deepEqual(effects.toSorted(), ["a", "b", "c"]);
+});
+
+test("each try calls a read-only method", async () => {
+  await (await begin("read")).result();
+  assert.deepEqual(effects, ["look", "look"]);
+});
