@@ -4,11 +4,31 @@ import asyncio
 from pathlib import Path
 from typing import Any
 
-from meshnode import AgentMesh, Context
+from pydantic import BaseModel
+
+from meshnode import Actor, AgentMesh, Context, MeshError, Retry, method
 from order_books import Ledger
 from order_programs import NAMES_MAX, Operation
 
 mesh = AgentMesh()
+TRIES = Retry(3, delay=0)
+
+
+class Debits(BaseModel):
+    count: int = 0
+
+
+@mesh.actor("/accounts/{tag}")
+class Account(Actor[Debits]):
+    @method
+    async def debit(self, tag: str, item: str, refuses_after: int) -> int:
+        """It refuses one request for the item, once it has had `refuses_after` of them."""
+        ledger = Ledger(Path(tag))
+        if ledger.read().count(["debit", item]) == refuses_after and is_first(ledger, "refusal", item):
+            raise MeshError("busy", f"{item} is down")
+        ledger.add("debit", item)
+        self.state.count += 1
+        return self.state.count
 
 
 class Order:
@@ -27,7 +47,7 @@ class Order:
         ctx, tag, item, name = self.ctx, self.tag, operation["item"], operation["name"]
         match operation["kind"]:
             case "pay":
-                undoable = ctx.with_options(undo=lambda receipt: self.refund(item, receipt))
+                undoable = ctx.with_options(undo=lambda receipt: self.refund(operation, receipt))
                 once, loss = operation["once"], operation["loss"]
                 return [await undoable.step(name, pay, item, tag, ctx, once, loss, once=once)]
             case "mail":
@@ -41,6 +61,16 @@ class Order:
                     raise RuntimeError(f"{item} was rejected")
             case "call":
                 return list(await ctx.call(name, {"item": item, "tag": tag, "block": operation["blocks"][0]}))
+            case "debit":
+                for _ in range(operation["times"]):
+                    await self.debit(operation)
+            case "stumble":
+                if is_first(self.ledger, "stumble", item):
+                    raise ConnectionRefusedError(f"{item} is down")
+            case "step" if operation.get("tries") == "recorded":
+                return await ctx.with_options(retry=TRIES).step(name, inside, item, tag, ctx, operation["blocks"][0])
+            case "step" if operation.get("tries") == "memory":
+                return await ctx.step(name, inside, item, tag, ctx, operation["blocks"][0], retry=TRIES)
             case "step":
                 return await ctx.step(name, inside, item, tag, ctx, operation["blocks"][0], once=operation["once"])
             case "both":
@@ -54,8 +84,33 @@ class Order:
                         raise
         return []
 
-    async def refund(self, item: str, receipt: str) -> None:
-        self.ledger.add("refund", item, receipt)
+    async def debit(self, operation: Operation) -> None:
+        arguments = (self.tag, operation["item"], operation["refuses_after"])
+        if operation["way"] == "call":
+            await self.ctx.call(Account.at(self.tag).debit(*arguments))
+        elif operation["way"] == "ask":
+            await ask(*arguments)
+        else:
+            await self.ctx.step("debit", ask, *arguments)
+
+    async def refund(self, operation: Operation, receipt: str) -> None:
+        """With an `undo_loss`, the first request or its answer gets lost."""
+        item, loss = operation["item"], operation.get("undo_loss")
+        is_lost = loss is not None and is_first(self.ledger, "timeout", f"{item}-refund")
+        if not is_lost or loss == "answer":
+            self.ledger.add("refund", item, receipt)
+        if is_lost:
+            raise TimeoutError(f"the refund of {item} timed out")
+
+
+def is_first(ledger: Ledger, event: str, item: str) -> bool:
+    if is_new := not ledger.has(event, item):
+        ledger.add(event, item)
+    return is_new
+
+
+async def ask(tag: str, item: str, refuses_after: int) -> None:
+    await mesh.ask(Account.at(tag).debit(tag, item, refuses_after))
 
 
 def joined(results: list[list[str] | BaseException]) -> list[str]:

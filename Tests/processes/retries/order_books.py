@@ -1,5 +1,6 @@
 """The model of `test_retry_books.py`: what has happened in the world outside the mesh, and what may happen there."""
 
+from collections import Counter
 from pathlib import Path
 
 from order_programs import Operation, guards, walk
@@ -32,6 +33,7 @@ class Books:
         # The items whose effect stands, each with its receipt if it is a payment.
         self.standing: dict[str, str | None] = {}
         self.receipts: dict[str, str] = {}
+        self.debits: Counter[str] = Counter()
         self.answers: dict[str, bool] = {}
         self.down: set[str] = set()
         self.has_timeouts = False
@@ -49,12 +51,18 @@ class Books:
                 self.receipts[values[0]] = item
             case "mail":
                 self.take_effect(item, None)
+            case "debit":
+                # All but the last of its equal requests only count.
+                self.debits[item] += 1
+                if self.debits[item] >= self.operations[item]["times"]:
+                    self.take_effect(item, None)
             case "ship":
                 self.take_effect(item, None)
                 self.check_is_paid(next(order for order in self.orders if order[-1]["item"] == item), values)
             case "refund":
                 assert self.standing.pop(item, None) == values[0], f"{item} was refunded without standing"
             case "void":
+                self.debits.pop(item, None)
                 self.standing.pop(item, None)
             case "approved" | "rejected":
                 self.answers[item] = event == "approved"
@@ -75,7 +83,7 @@ class Books:
 
     def check_is_paid(self, order: list[Operation], receipts: list[str]) -> None:
         for operation in walk(order, enters_catch=False):
-            if operation["kind"] in ("pay", "mail"):
+            if operation["kind"] in ("pay", "mail", "debit"):
                 assert operation["item"] in self.standing, f"the order was shipped without {operation['item']}"
         for receipt in receipts:
             item = self.receipts[receipt]
@@ -85,7 +93,7 @@ class Books:
         """For an order that has undone its steps. That leaves its own earlier runs, and a payment without an answer."""
         start = max((index for index, each in enumerate(order) if each["kind"] == "continue"), default=0)
         for operation in walk(order[start:]):
-            if operation["kind"] == "pay" and operation["loss"] != "answer":
+            if operation["kind"] == "pay" and operation["loss"] != "answer" and operation.get("undo_loss") != "request":
                 assert operation["item"] not in self.standing, f"{operation['item']} was not refunded"
 
     def is_shipped(self, order: list[Operation]) -> bool:

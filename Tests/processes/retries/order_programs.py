@@ -90,6 +90,7 @@ def outline(block: list[Operation]) -> str:
 
     def describe(operation: Operation) -> str:
         marks = [operation["item"], operation["name"], operation.get("once") and "once", operation.get("loss")]
+        marks += [f"{name}={operation[name]}" for name in ("tries", "way", "times", "undo_loss") if name in operation]
         return ":".join(filter(None, marks)) + "".join(f"({outline(inner)})" for inner in operation["blocks"])
 
     return " ".join(map(describe, block))

@@ -26,15 +26,24 @@ from support import PATIENCE, Node
 
 # A child inside a step is undone (2), a continued child is undone (3), and `ops` tries to overrule a rejection (9, 10).
 KNOWN_SEEDS = (2, 3, 9, 10)
+# A debit lies in the later try of a step that a later try has replaced (9).
+KNOWN_TRY_SEEDS = (9,)
 STORIES_AT_ONCE = 8
+# Each bug, with a seed that finds it, and with what the books then say.
+PLANTED = {
+    "forgotten_answer": (39, "happened twice"),
+    "shared_answer": (68, "was shipped without"),
+    "ignored_undo": (32, "without"),
+    "assumed_undo": (43, "happened twice"),
+}
 Run = dict[str, Any]
 
 
 class Story:
     """One order, or a batch of orders, with the approver `cfo` and the admin `ops`, who may not approve."""
 
-    def __init__(self, seed: int, node: Node, folder: Path, keys: dict[str, str]) -> None:
-        self.node, self.keys, self.tag = node, keys, f"ledger{seed}"
+    def __init__(self, seed: int, node: Node, folder: Path, keys: dict[str, str], name: str) -> None:
+        self.node, self.keys, self.tag = node, keys, f"ledger{seed}{name}"
         self.ledger = Ledger(folder / self.tag)
         self.draw = draw = random.Random(seed)
         generator = Generator(draw)
@@ -171,14 +180,15 @@ class Story:
             # The whole child starts again, so the person first takes back what has stayed.
             self.void([operation])
         elif operation["item"] in books.standing:
-            assert operation.get("loss"), f"the retry has not recognized {operation['item']}"
+            is_lost = operation.get("loss") or operation.get("undo_loss")
+            assert is_lost, f"the retry has not recognized {operation['item']}"
             return {"result": books.standing[operation["item"]]}
         return EXECUTE
 
     def void(self, block: list[Operation]) -> None:
-        standing = self.books().standing
+        books = self.books()
         for operation in walk(block):
-            if operation["item"] in standing:
+            if operation["item"] in books.standing or operation["item"] in books.debits:
                 self.ledger.add("void", operation["item"])
 
     def overrule(self, run: Run) -> str | None:
@@ -224,18 +234,71 @@ class Story:
         return str(need(self.node, "POST", f"/v1/runs/{run['id']}/retry", {"from": key}, key=self.keys["cfo"])["id"])
 
 
+class TryStory(Story):
+    """With steps that are tried again, refunds that time out, and cancels of failed runs."""
+
+    def __init__(self, seed: int, node: Node, folder: Path, keys: dict[str, str], name: str) -> None:
+        super().__init__(seed, node, folder, keys, name)
+        self.generator = Generator(self.draw)
+        self.generator.count = 1000
+        for order in self.orders:
+            blocks = [order, *(block for each in walk(order) for block in each["blocks"])]
+            for block in self.draw.sample(blocks, min(2, len(blocks))):
+                block.insert(self.draw.randint(1, max(1, len(block) - 2)), self.tried_step(depth=1))
+            for operation in walk(order, enters_catch=False):
+                if operation["kind"] == "pay" and self.draw.random() < 0.4:
+                    operation["undo_loss"] = self.draw.choice(["request", "answer"])
+        self.rounds += 60
+
+    def tried_step(self, depth: int) -> Operation:
+        """Its function fails at least once after an effect."""
+        draw, new = self.draw, self.generator.new
+        block = [self.effect(depth) for _ in range(draw.randint(1, 3))]
+        for kind in ("stumble", "need")[: draw.randint(1, 2)]:
+            block.insert(draw.randint(1, len(block)), new(kind))
+        return new("step", block, once=False, tries=draw.choice(["recorded", "memory"]))
+
+    def effect(self, depth: int) -> Operation:
+        draw, new = self.draw, self.generator.new
+        match draw.choice(["debit", "debit", "debit", "mail", "call", *["step"] * depth]):
+            case "debit":
+                way = draw.choice(["call", "call", "ask", "step"])
+                return new("debit", way=way, times=draw.randint(1, 2), refuses_after=int(draw.random() * 3))
+            case "mail":
+                return new("mail")
+            case "call":
+                return new("call", [new("mail"), new("need")][: draw.randint(1, 2)])
+        return self.tried_step(depth - 1)
+
+    def retry(self, run: Run) -> str:
+        if run["status"] == "failed" and not self.is_batch and self.draw.random() < 0.3:
+            self.note("cancels", run["id"])
+            run = self.at_rest(need(self.node, "POST", f"/v1/runs/{run['id']}/cancel", {})["id"])
+        return super().retry(run)
+
+
 class RetryBooks(EngineCase):
     serves_tcp = True
 
-    def test_the_books_of_random_orders_are_right(self) -> None:
-        start_worker(self.mesh, [self.node], str(Path(__file__).with_name("order_agents.py")))
-        keys = {
-            name: need(self.node, "POST", "/v1/apikeys", {"name": name, "role": "admin"})["key"]
+    @classmethod
+    def setUpClass(cls) -> None:
+        super().setUpClass()
+        start_worker(cls.mesh, [cls.node], str(Path(__file__).with_name("order_agents.py")))
+        cls.keys = {
+            name: need(cls.node, "POST", "/v1/apikeys", {"name": name, "role": "admin"})["key"]
             for name in ("cfo", "ops")
         }
+
+    def test_the_books_of_random_orders_are_right(self) -> None:
         first, count = map(int, os.environ.get("BOOK_SEEDS", "0:6").split(":"))
-        seeds = sorted({*range(first, first + count), *KNOWN_SEEDS})
-        stories = [Story(seed, self.node, self.mesh.folder, keys) for seed in seeds]
+        self.play(Story, sorted({*range(first, first + count), *KNOWN_SEEDS}))
+
+    def test_the_books_are_right_with_further_tries(self) -> None:
+        first, count = map(int, os.environ.get("BOOK_SEEDS", "0:2").split(":"))
+        self.play(TryStory, sorted({*range(first, first + count), *KNOWN_TRY_SEEDS}))
+
+    def play(self, kind: type[Story], seeds: list[int]) -> None:
+        stories = [kind(seed, self.node, self.mesh.folder, self.keys, kind.__name__) for seed in seeds]
         with ThreadPoolExecutor(STORIES_AT_ONCE) as pool:
             plays = [pool.submit(story.play) for story in stories]
             for seed, story, play in zip(seeds, stories, plays, strict=True):
@@ -243,6 +306,19 @@ class RetryBooks(EngineCase):
                     if error := play.exception():
                         self.fail(f"seed {seed}: {error!r}\n{story.report()}")
         print(dict(sum((story.events for story in stories), Counter())), file=sys.stderr)
+
+    def plant(self, bug: str) -> None:
+        self.node.environment["MESHLOCAL_PLANTED"] = bug
+        self.mesh.restart([self.node])
+
+    def test_the_search_finds_planted_bugs(self) -> None:
+        if b"MESHLOCAL_PLANTED" not in Path(self.mesh.binary).read_bytes():
+            self.skipTest("NOT TESTED HERE: only a debug build plants bugs")
+        self.addCleanup(self.plant, "")
+        for bug, (seed, finding) in PLANTED.items():
+            self.plant(bug)
+            with self.subTest(bug=bug), self.assertRaisesRegex(AssertionError, finding):
+                TryStory(seed, self.node, self.mesh.folder, self.keys, bug).play()
 
 
 if __name__ == "__main__":
