@@ -32,7 +32,7 @@ STORIES_AT_ONCE = 8
 # Each bug, with a seed that finds it, and with what the books then say.
 PLANTED = {
     "forgotten_answer": (39, "happened twice"),
-    "shared_answer": (68, "was shipped without"),
+    "shared_answer": (115, "was shipped without"),
     "ignored_undo": (32, "without"),
     "assumed_undo": (43, "happened twice"),
 }
