@@ -50,7 +50,7 @@ package struct Workflow: Sendable {
         let limit = min(FlowNode.iterationsMax, 100 * self.steps.count)
         var state = start
         var index = 0
-        let tries = FlowTry(in: run)
+        var tries = FlowTry(in: run)
         for _ in 0..<limit {
             let step = self.steps[index]
             // Open runs have stored their steps under the even branches: `0/`, `2/` and so on.
@@ -61,6 +61,7 @@ package struct Workflow: Sendable {
             let outcome = try await step.outcome(
                 given: state.json(before: step), after: earlier, in: branch, callTool: callTool)
             if outcome.error == nil, !outcome.isSkipped { earlier.forget() }
+            for failure in outcome.failures { tries.keepCompleted(after: failure) }
             try state.add(outcome, of: step)
             guard let next = self.next(after: index, outcome, &state) else {
                 _ = try await run.step("summary", key: Self.summaryKey) { [state] _ in state.summary(mode: mode) }

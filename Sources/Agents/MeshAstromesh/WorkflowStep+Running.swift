@@ -12,6 +12,11 @@ extension WorkflowStep {
         var isSkipped = false
         /// The outcomes of the parallel steps, by name.
         var parts: [String: Outcome] = [:]
+        /// The error as it was recorded.
+        var caught: AgentError?
+
+        /// The recorded errors of this step and of its parallel steps.
+        var failures: [AgentError] { [self.caught].compactMap(\.self) + self.parts.values.flatMap(\.failures) }
 
         /// What templates see in `steps`.
         var summary: [String: JSONValue] {
@@ -39,7 +44,7 @@ extension WorkflowStep {
         callTool: @escaping FlowInterpreter.ToolCaller
     ) async throws -> Outcome {
         if self.retry?.isFresh == true { earlier.forget() }
-        let result = try await run.catching { () -> Outcome in
+        let result = try await run.catching(mayResume: true) { () -> Outcome in
             guard try self.applies(to: state, in: run) else { return Outcome(isSkipped: true) }
             let outcome = try await run.retrying(self.retry, within: earlier) { tried in
                 try await ChildCall.$failsFast.withValue(ChildCall.failsFast || self.onError != .stop) {
@@ -53,7 +58,7 @@ extension WorkflowStep {
         case .success(let outcome): return outcome
         case .failure(let error):
             if self.onError != .stop { await run.warnOfFallback(for: self.name, after: error) }
-            return Outcome(error: error.message, code: error.code)
+            return Outcome(error: error.message, code: error.code, caught: error)
         }
     }
 
@@ -89,7 +94,11 @@ extension WorkflowStep {
                 }
             }
             try JSONValue.object(values).checkSize(as: "the input of \(name)")
-            return Outcome(output: try await tried.noteSteps { try await callTool(name, .object(values), run) })
+            let input = JSONValue.object(values)
+            let output = try await tried.output(for: input, isCall: true, in: run) { run in
+                try await tried.noteSteps { try await callTool(name, input, run) }
+            }
+            return Outcome(output: output)
         case .switch(let cases):
             let chosen = try cases.first { try $0.when?.holds(scope) ?? true }
             return Outcome(output: ["goto": chosen.map { JSONValue.string($0.target) } ?? .null])

@@ -36,6 +36,11 @@ package struct FlowTry: Sendable {
     /// The next try begins as if there had been none.
     package func forget() { self.node.state.withLock { $0 = TriedNode.State() } }
 
+    /// After a failure that `catching` has recorded, the later tries keep the nodes that have completed.
+    package mutating func keepCompleted(after caught: AgentError) {
+        if caught.details?["next_try"] != nil { self.skipsCompleted = true }
+    }
+
     // MARK: Steps
 
     /// Runs a node that takes steps of its own.
@@ -61,7 +66,7 @@ package struct FlowTry: Sendable {
     ///
     /// A replay may find that a canceled node has completed after all, so skipping a node must not shift other keys. A
     /// call uses up its key either way, and any other node has a branch of its own.
-    func output(
+    package func output(
         for input: JSONValue, isCall: Bool = false, in run: RunContext, _ body: (RunContext) async throws -> JSONValue
     ) async throws -> JSONValue {
         let branch = self.skipsCompleted && !isCall ? run.branch() : run
@@ -116,9 +121,14 @@ package struct FlowTry: Sendable {
 
 extension RunContext {
     /// The error is recorded, because which of several concurrent branches fails first may differ in a replay.
-    package func catching<Value>(_ body: () async throws -> Value) async throws -> Result<Value, AgentError> {
+    ///
+    /// - Parameter mayResume: the caller may go back to `body`; see `FlowTry.keepCompleted`.
+    package func catching<Value>(mayResume: Bool = false, _ body: () async throws -> Value) async throws
+        -> Result<Value, AgentError>
+    {
         do { return .success(try await body()) } catch let error as AgentError {
-            return .failure(try await self.record(error) { [:] })
+            let resumes = mayResume && self.host.supportsCurrentFormats
+            return .failure(try await self.record(error) { resumes ? ["next_try": "resume"] : [:] })
         }
     }
 
