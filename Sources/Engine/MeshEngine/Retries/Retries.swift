@@ -288,6 +288,8 @@ package struct Retries: CallerService {
         var request =
             try record.rows.map { try BatchRun.request(for: start, rows: $0, in: owner) } ?? owner.request(for: start)
         request.inherit(record.tags)
+        request.tags?.acceptsPartial = record.tags?.acceptsPartial
+        request.limitRetentionIfUnstored()
         if record.tags?.isGuarded == true {
             // The agent may have lost its guardrails, but they have covered the copied steps.
             request.tags = request.tags ?? record.tags
