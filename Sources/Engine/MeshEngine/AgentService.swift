@@ -311,7 +311,8 @@ public struct AgentService: Sendable {
         return try await self.stopped(id)
     }
 
-    func cancelIfOpen(_ id: String) async throws -> RunHistory {
+    /// Leaves a failed run as it is, so that a cancel which meets a failure undoes nothing.
+    package func cancelIfOpen(_ id: String) async throws -> RunHistory {
         try self.caller.checkMayChange()
         guard let record = try await self.record(of: id) else { throw MeshError.noRun(id) }
         let target = record.continuation == nil ? id : try await self.latest(of: id)

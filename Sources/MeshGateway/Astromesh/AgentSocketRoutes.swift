@@ -70,7 +70,7 @@ private struct AgentSocket: Sendable {
         // These tasks are not canceled by a disconnect, which must not leave a run behind.
         let id = try await Task { try await self.service.start(start) }.value
         do { try await self.follow(id) } catch {
-            _ = await Task { try await self.service.cancel(id).view }.result
+            _ = await Task { try await self.service.cancelIfOpen(id).view }.result
             throw error
         }
     }

@@ -72,7 +72,7 @@ struct A2AAgent: Sendable {
     private func cancel(_ before: A2ATask) async throws -> A2ATask {
         // Newest first, so that none of them begins.
         for turn in before.turns.reversed() where !turn.run.status.isFinal {
-            _ = try await self.service.cancel(turn.run.id)
+            _ = try await self.service.cancelIfOpen(turn.run.id)
         }
         let task = try await self.task(before.id)
         let isRepeat = before.run.status.isFinal && self.version == .legacy

@@ -120,7 +120,7 @@ package struct AGUIRoutes: RouteGroup {
         var isRepeat = true
         for (index, input) in answers {
             guard let input else {
-                _ = try await service.cancel(id)
+                _ = try await service.cancelIfOpen(id)
                 break
             }
             if try await service.questions.settle(questions[index], of: run, with: input) { isRepeat = false }

@@ -104,7 +104,7 @@ extension Questions {
     func answer(_ form: Elicitation, of run: String, with result: JSONValue) async throws -> String? {
         switch form.reply(in: result) {
         case .malformed(let problem): return problem
-        case .refusal: _ = try await self.service.cancel(run)
+        case .refusal: _ = try await self.service.cancelIfOpen(run)
         case .answer(let input):
             do {
                 _ = try await self.resume(

@@ -89,7 +89,7 @@ struct MCPSession: Sendable {
         for pause in [0, 50, 200, 750] {
             try await Task.sleep(for: .milliseconds(pause))
             do {
-                _ = try await self.service.cancel(self.run(of: request))
+                _ = try await self.service.cancelIfOpen(self.run(of: request))
                 return
             } catch let error as MeshError where error.code == .notFound {}
         }

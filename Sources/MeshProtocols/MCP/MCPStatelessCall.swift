@@ -115,7 +115,7 @@ struct MCPStatelessCall: Sendable {
             throw error
         } catch {
             // A disconnect is this version's way to cancel. This task may be cancelled already.
-            Task { _ = try? await self.service.cancel(id) }
+            Task { _ = try? await self.service.cancelIfOpen(id) }
             throw error
         }
         guard !run.status.isFinal else {

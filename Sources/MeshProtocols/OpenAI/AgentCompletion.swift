@@ -146,7 +146,7 @@ struct AgentCompletion: Sendable {
             )
         } catch {
             // This task may be cancelled already.
-            if answer.needsCancel, !part.isRepeated { Task { _ = try? await self.call.service.cancel(part.run) } }
+            if answer.needsCancel, !part.isRepeated { Task { _ = try? await self.call.service.cancelIfOpen(part.run) } }
             throw error
         }
     }

@@ -134,7 +134,7 @@ struct AgentResponse: Sendable {
         } catch {
             // This task may be cancelled already.
             if owns, answer.needsCancel, !self.part.isRepeated {
-                Task { _ = try? await self.service.cancel(self.part.run) }
+                Task { _ = try? await self.service.cancelIfOpen(self.part.run) }
             }
             throw error
         }

@@ -33,7 +33,7 @@ extension OpenAIRoutes {
             on: self.engine
         ) { request in
             let (response, _, hasEnded) = try await AgentResponse.find(request["id"], request.agents(self.engine))
-            if !hasEnded { _ = try await response.service.cancel(response.part.run) }
+            if !hasEnded { _ = try await response.service.cancelIfOpen(response.part.run) }
             return try await self.retrieve(request)
         }
         routes.add(
@@ -41,7 +41,7 @@ extension OpenAIRoutes {
         ) { request in
             let (response, run, _) = try await AgentResponse.find(request["id"], request.agents(self.engine))
             if !run.status.isFinal || run.record.continuation != nil {
-                _ = try await response.service.cancel(response.part.run)
+                _ = try await response.service.cancelIfOpen(response.part.run)
             }
             try await response.service.continuations.delete(response.part.run)
             return .json(["id": .string(request["id"]), "object": "response", "deleted": true] as JSONValue)

@@ -1,11 +1,14 @@
 """A step's next try and a retry keep the answers of its earlier tries, and a cancel undoes a run that has failed."""
 
+import asyncio
 import unittest
 from pathlib import Path
 from typing import Any
 
+import aiohttp
 from retry_support import RetryCase
 from sdk_support import start_worker
+from support import PATIENCE
 
 # isort: split
 import try_agents
@@ -100,6 +103,19 @@ class NextTries(RetryCase):
                 self.open(agent)
                 latest = {"id": self.view(run).get("retried_as") or run}
                 self.assertEqual(self.wait_run(self.retry(latest)["id"])["output"], ["reserve", "refund", "reserve"])
+
+    def test_a_websocket_leaves_its_failed_run_for_a_retry(self) -> None:
+        async def talk() -> None:
+            async with (
+                aiohttp.ClientSession(connector=aiohttp.UnixConnector(str(self.node.data / "api.sock"))) as client,
+                client.ws_connect("http://node/v1/ws/agent/reserving") as socket,
+            ):
+                await socket.send_json({"query": "socket"})
+                while (await socket.receive_json(timeout=PATIENCE))["type"] != "error":
+                    pass
+
+        asyncio.run(talk())
+        self.assertEqual(self.books("socket"), ["reserve"])
 
 
 if __name__ == "__main__":

@@ -67,7 +67,7 @@ package struct ScheduledRuns: CallerService {
 
     /// Cancels a run, and returns whether it has ended in time. Undoing its steps may take longer.
     package func cancel(_ id: String, within timeout: Duration) async throws -> Bool {
-        do { _ = try await withTimeout(timeout) { try await self.service.cancel(id) } } catch is TimedOut {
+        do { _ = try await withTimeout(timeout) { try await self.service.cancelIfOpen(id) } } catch is TimedOut {
             return false
         }
         return true
