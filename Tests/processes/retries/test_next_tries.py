@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import aiohttp
+
 from retry_support import RetryCase
 from sdk_support import start_worker
 from support import PATIENCE
