@@ -99,7 +99,7 @@ class NextTries(RetryCase):
             with self.subTest(agent=agent):
                 run = self.wait_run(self.start(agent, agent), "failed")["id"]
                 for _ in range(2):
-                    self.succeed(self.node.command("runs", "cancel", run))
+                    self.assertIn("canceled", self.succeed(self.node.command("runs", "cancel", run)).stdout)
                     self.assertEqual(self.books(agent), ["reserve", "refund"])
                 self.open(agent)
                 latest = {"id": self.view(run).get("retried_as") or run}

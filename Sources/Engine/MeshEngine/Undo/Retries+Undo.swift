@@ -9,13 +9,13 @@ internal import MeshStore
 extension Retries {
     /// A run that has ended never opens again. So a successor gets its whole journal, and is canceled before it begins.
     ///
-    /// Returns false if the run has no step to undo.
+    /// Returns false if neither the run nor its failed child has a step to undo.
     func undo(failed run: RunHistory) async throws -> Bool {
         guard run.status == .failed, run.end?.error?.has(.undoFailed) != true, run.record.undoneRun == nil,
             !run.steps.values.contains(where: { $0.start.kind == .undo })
         else { return false }
-        try await self.undoChild(thatFailed: run)
-        guard run.steps.values.contains(where: { $0.end?.undo == true }) else { return false }
+        let hasUndoneChild = try await self.undoChild(thatFailed: run)
+        guard hasUndoneChild || run.steps.values.contains(where: { $0.end?.undo == true }) else { return false }
         let history = try await self.source(run.id, from: nil).history
         let copy = Copy(
             id: self.id(ofRetryOf: history.id), parent: nil, origin: history.record.lineage?.origin ?? history.id,
@@ -41,14 +41,16 @@ extension Retries {
         return true
     }
 
-    /// A cancel just before the failure would have reached that child too.
-    private func undoChild(thatFailed run: RunHistory) async throws {
+    /// A cancel just before the failure would have reached that child too. Returns whether it had steps to undo.
+    private func undoChild(thatFailed run: RunHistory) async throws -> Bool {
         guard let step = run.end?.failedStep.flatMap({ run.steps[$0] }), !step.hasSucceeded,
             let first = step.start.child, case let child = try await self.service.latest(of: first),
-            try await self.service.record(of: child)?.status == .failed,
-            let end = try await self.service.cancel(child).end, end.status == .canceled, let error = end.error,
-            error.has(.undoFailed)
-        else { return }
+            try await self.service.record(of: child)?.status == .failed
+        else { return false }
+        let end = try await self.service.cancel(child).end
+        guard end?.status == .canceled, let error = end?.error, error.has(.undoFailed) else {
+            return end?.status != .failed
+        }
         throw MeshError(
             .conflict, "the child \(step.start.key) of run \(run.id) has steps left: \(error.message.prefix(400))",
             hint: "undo those by hand, and cancel the run again for its own steps")
