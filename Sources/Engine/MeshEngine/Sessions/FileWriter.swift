@@ -64,7 +64,7 @@ struct FileWriter {
             } else if write.base != FileWrite.base(of: present) {
                 throw AgentError(
                     .conflict, "another run has changed /state/\(path) since this one read it",
-                    hint: "start the run again; to avoid conflicts, append to the file or give the runs a session")
+                    hint: "retry the run; to avoid conflicts, append to the file or give the runs a session")
             }
         }
         return merged
