@@ -160,6 +160,8 @@ class OutsideServices(MemoryCase):
 
         self.assertIn("'lookup' needs ${UNSET_ONE}", preview(tool))
         self.assertIn("the header X-Tenant names ${UNSET_ONE}", self.use(self.agent_with(tool), "lookup", order=1))
+        run = self.ask(self.agent(self.model([Call("lookup", {"order": 1})], ["sorry"]), tools=[tool]))
+        self.assertIn("the header X-Tenant names ${UNSET_ONE}", run["warnings"][0]["message"])
         failed = self.ask(self.agent(hook, primary={"headers": {"X-Tenant": "${UNSET_ONE}"}}), status="failed")
         self.assertIn("${UNSET_ONE}, which is not set", failed["error"]["message"])
         server = {"name": "calc", "type": "mcp_stdio", "command": ["true"], "environment": {"A": "${UNSET_ONE}"}}

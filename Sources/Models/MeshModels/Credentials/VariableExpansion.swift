@@ -59,10 +59,12 @@ package struct VariableExpansion {
         self.missing.map(Self.lack).map { "needs \($0.cause); \($0.fix)" }
     }
 
-    /// Throws if a name has no value.
+    /// Throws if a name has no value. Only the model gets a tool's error, so the run gets a warning too.
     func check(_ place: String, failingWith code: AgentError.Code) throws(AgentError) {
         guard let lack = self.missing.first.map(Self.lack) else { return }
-        throw AgentError(code, "\(place) names \(lack.cause)", hint: lack.fix)
+        let message = "\(place) names \(lack.cause)"
+        StepActivity.current?.warn(message)
+        throw AgentError(code, message, hint: lack.fix)
     }
 
     private static func lack(of name: String) -> (cause: String, fix: String) {
