@@ -1,6 +1,7 @@
 """A step's next try and a retry keep the answers of its earlier tries, and a cancel undoes a run that has failed."""
 
 import asyncio
+import json
 import unittest
 from pathlib import Path
 from typing import Any
@@ -12,6 +13,7 @@ from sdk_support import start_worker
 from support import PATIENCE
 
 # isort: split
+import agent_client
 import try_agents
 from meshnode.testing import FakeNode
 
@@ -27,6 +29,11 @@ CASES: dict[str, list[Any]] = {
     "child": [1, ["charge"]],
     "run": [1, ["mail"]],
     "started": [1, ["mail"]],
+    "failed_run": [1, ["charge"]],
+    "failed_start": [1, ["charge"]],
+    "failed_stream": [[1], ["charge"]],
+    "doubtful_run": ["outcome_unknown", ["charge"]],
+    "replaced_run": [1, ["mail"]],
 }
 # Tasks race for the results of these.
 RACING = {"once": ["a", "a"], "nested": ["a", "a", "refused", "a", "a"]}
@@ -88,6 +95,30 @@ class NextTries(RetryCase):
                 run = self.wait_run(self.retry(run)["id"])
                 check(self, case, run["output"])
                 self.assertFalse(run.get("warnings"))
+
+    def test_a_retry_continues_the_failed_run_of_a_client(self) -> None:
+        for way in ("step", "call", "start"):
+            with self.subTest(way=way):
+                run = self.wait_run(self.start("starting", way), "failed")
+                run = self.wait_run(self.retry(run)["id"], "failed")
+                self.open(way)
+                self.assertEqual(self.wait_run(self.retry(run)["id"])["output"], ["reserve"])
+        self.assertIn(
+            "read the stream in a step", self.wait_run(self.start("starting", "stream"), "failed")["error"]["message"]
+        )
+
+    def test_a_retry_follows_the_retry_that_has_settled_the_run_of_a_client(self) -> None:
+        run = self.wait_run(self.start("starting", "doubt"), "failed")
+        called = self.get("/v1/runs?agent=doubtful")["runs"][0]
+        self.wait_run(self.retry(called, {"settle": {"charge#0": {"result": None}}})["id"])
+        self.assertEqual(self.wait_run(self.retry(run)["id"])["output"], [None, ["charge"]])
+
+    def test_a_flow_polls_through_a_read_only_method(self) -> None:
+        spec = {"flow": {"retry": ["check", {"filter": "input == 2"}], "max_attempts": 2, "initial_delay_seconds": 0}}
+        document = {"apiVersion": "meshnode/v1", "kind": "Flow", "metadata": {"name": "poll"}, "spec": spec}
+        agent_client.apply([self.node], "poll", json.dumps(document))
+        for place in ("inside", "outside"):
+            self.assertEqual(self.wait_run(self.start("poll", place))["output"], 2)
 
     def test_a_retry_reads_again(self) -> None:
         run = self.wait_run(self.start("tried", {"way": "retries", "case": "read"}), "failed")

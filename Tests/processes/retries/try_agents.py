@@ -58,6 +58,11 @@ async def mailer(tag: str, ctx: Context) -> int:
     return await ctx.step("mail", happen, tag, "mail")
 
 
+@mesh.agent
+async def doubtful(tag: str, ctx: Context) -> None:
+    await ctx.step("charge", lose_answer, tag, once=True)
+
+
 def print_receipt(tag: str) -> None:
     if is_first(tag, "print"):
         raise ValueError("the printer is busy")
@@ -115,6 +120,23 @@ class Cases:
     async def started(self) -> Any:
         return await (await mesh.start(mailer, self.tag)).result()
 
+    async def failed_run(self) -> Any:
+        return await mesh.call(checkout, self.tag)
+
+    async def failed_start(self) -> Any:
+        return await (await mesh.start(checkout, self.tag)).result()
+
+    async def failed_stream(self) -> Any:
+        return [chunk async for chunk in mesh.stream(checkout, self.tag)]
+
+    async def doubtful_run(self) -> Any:
+        return await mesh.call(doubtful, self.tag)
+
+    async def replaced_run(self) -> Any:
+        with contextlib.suppress(MeshError):
+            return await self.run()
+        return await self.run()
+
 
 @mesh.agent
 async def tried(job: dict[str, str], ctx: Context) -> Any:
@@ -136,6 +158,26 @@ async def tried(job: dict[str, str], ctx: Context) -> Any:
     except MeshError as error:
         result = error.code
     return [result, effects[tag]]
+
+
+@mesh.agent
+async def starting(way: str, ctx: Context) -> Any:
+    """Starts a run with a client."""
+    if way == "step":
+        return await ctx.step("start", lambda: mesh.call(reserving, way))
+    if way == "doubt":
+        return [await ctx.step("start", lambda: mesh.call(doubtful, way)), effects[way]]
+    if way == "stream":
+        return [chunk async for chunk in mesh.stream(reserving, way)]
+    return await (mesh.call(reserving, way) if way == "call" else (await mesh.start(reserving, way)).result())
+
+
+@mesh.agent
+async def check(tag: str, ctx: Context) -> int:
+    def look() -> Awaitable[int]:
+        return mesh.ask(Account.at(tag).look(tag))
+
+    return await (ctx.step("look", look) if tag == "inside" else look())
 
 
 async def refund(tag: str, _: object) -> None:

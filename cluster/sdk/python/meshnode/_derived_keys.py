@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import functools
 import hashlib
 import heapq
 import os
@@ -32,7 +31,10 @@ class SentRequests:
     def __init__(self, failed_earlier: Iterable[str] = ()) -> None:
         self.failed_earlier = frozenset(failed_earlier)
         self.failed: list[str] = []
-        """The starts of the keys whose requests were refused or have failed. The next try passes over them."""
+        """The starts of the keys whose requests were refused or have failed. The next try passes over them.
+
+        A run that has failed is listed by its `_mark`, and the next try continues it.
+        """
         self.has_any = False
 
     def note_failure(self, key: str) -> None:
@@ -49,6 +51,8 @@ class DerivedKeys:
         self._process, self._lock = os.getpid(), threading.Lock()
         self._counts: dict[str, int] = {}
         self._returned: dict[str, list[int]] = {}
+        self._failed_runs: dict[str, str] = {}
+        """For each request, the key under which its run has failed in this try."""
         self.has_ended = False
 
     @property
@@ -59,6 +63,8 @@ class DerivedKeys:
     def take(self, request: str) -> int | None:
         """The lowest free number, or None if there are too many different requests."""
         with self._lock:
+            if self.sent is not None and (failed := self._failed_runs.pop(request, None)):
+                self.sent.note_failure(failed)  # The function asks again, so the new run replaces the failed one.
             if returned := self._returned.get(request):
                 return heapq.heappop(returned)
             if (number := self._counts.get(request, 0)) == 0 and len(self._counts) >= _REQUESTS_MAX:
@@ -76,6 +82,13 @@ class DerivedKeys:
 
     def key(self, request: str, number: int) -> str:
         return digest(*self._origin(), request, str(number))
+
+    def note_failure(self, request: str, key: str, *, is_continued: bool) -> None:
+        """The next try continues the request's run, or else sends the request under another key."""
+        if is_continued:
+            self._failed_runs[request] = key
+        elif self.sent is not None:
+            self.sent.note_failure(key)
 
 
 current_keys: ContextVar[DerivedKeys | None] = ContextVar("meshnode_keys", default=None)
@@ -119,15 +132,34 @@ def key_for(
         # If the code asks again under a new key, a replay could be accepted under this one, and repeat the effect.
         if error._accepted == "no":
             keys.give_back(request, number)
-        elif error._has_failed:
-            on_failure(keys.key(request, number))()
+        elif error._has_failed or error._failed_run:
+            on_failure(keys.key(request, number), path, body, delay)(error._failed_run)
         raise
 
 
-def on_failure(key: str | None) -> Callable[[], None]:
-    """Returns a function that makes the current step's next try send the request with this derived key again."""
+def on_failure(key: str | None, path: str, body: bytes, delay: str = "") -> Callable[[str], None]:
+    """Returns a function to call if the request fails. It takes the id of the run to continue, or an empty text."""
     keys = current_keys.get()
-    return functools.partial(keys.sent.note_failure, key) if key and keys and keys.sent else lambda: None
+
+    def note(run: str) -> None:
+        if key and keys:
+            keys.note_failure(digest(path, delay, body), key, is_continued=bool(run))
+        # The step that waits for a run need not be the one that has started it.
+        if run and (waiting := current_keys.get()) and waiting.sent:
+            waiting.sent.has_any = True
+            waiting.sent.note_failure(_mark(run))
+
+    return note
+
+
+def has_failed_earlier(run: str | None = None) -> bool:
+    """Whether an earlier try of the current step has met the failure of this run, or without one, of any request."""
+    passed = keys._passed if (keys := current_keys.get()) else frozenset()
+    return bool(passed) if run is None else _mark(run) in passed
+
+
+def _mark(run: str) -> str:
+    return digest("run", run)[:_FAILED_KEY_LENGTH]
 
 
 def digest(*parts: str | bytes) -> str:

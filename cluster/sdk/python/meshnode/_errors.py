@@ -28,7 +28,9 @@ class MeshError(Exception):
     _is_refusal = False
     """An actor's own code has chosen the code, so it says nothing about the request."""
     _has_failed = False
-    """The request was accepted, and an actor has refused it, or its turn or its run has failed."""
+    """The request was accepted, and an actor has refused it, its turn has failed, or its run was canceled."""
+    _failed_run = ""
+    """The id of the run that has ended with this error, if a retry can continue it."""
 
     def __init__(
         self,

@@ -3,13 +3,14 @@
 import asyncio
 import contextlib
 import itertools
+import threading
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
 
-from meshnode import BlockingContext, Context, HandlerError, Mesh, NotFound, SyncClient
+from meshnode import BlockingContext, Context, HandlerError, Mesh, NotFound, Retry, SyncClient
 from meshnode._run._client_calls import ClientCalls
 from meshnode.testing import FakeNode, crash_at_every_step
 
@@ -205,3 +206,66 @@ async def test_a_sync_client_is_recorded_unless_it_blocks_the_worker(mesh: Mesh,
         assert (await replayed(mesh, node, "order"), log) == (1, ["once", "job"])
         with pytest.raises(HandlerError, match="cannot be recorded, and each replay would repeat it"):
             await mesh.call("blocking")
+
+
+async def test_a_call_from_a_bare_thread_has_one_effect(mesh: Mesh, log: list[Any]) -> None:
+    @mesh.agent
+    def order(ctx: BlockingContext) -> None:
+        with SyncClient(mesh.url) as client:
+            thread = threading.Thread(target=lambda: client.ask("/log/a", "ask"))
+            thread.start()
+            thread.join()
+        ctx.ask_human("Ship it?", bool)
+
+    async with FakeNode(mesh) as node:
+        await replayed(mesh, node, "order")
+        assert log == ["ask"]
+
+
+async def test_a_thread_that_outlives_its_run_still_sends(mesh: Mesh) -> None:
+    has_ended, threads = threading.Event(), []
+
+    def send(message: str) -> None:
+        has_ended.wait(30)
+        with SyncClient(mesh.url) as client:
+            client.publish("orders", message)
+
+    @mesh.agent
+    async def order(ctx: Context) -> None:
+        threads.append(threading.Thread(target=send, args=["late"]))
+        threads[0].start()
+        await ctx.ask_human("Ship it?", bool)
+
+    async with FakeNode(mesh) as node:
+        run = await mesh.start("order")
+        await run.wait()
+        await run.cancel()
+        has_ended.set()
+        await asyncio.to_thread(threads[0].join)
+        assert len(node.published) == 1
+
+
+async def test_a_failed_run_is_continued_once_across_a_crash(mesh: Mesh) -> None:
+    charges: list[str] = []
+    printed: list[str] = []
+
+    @mesh.agent
+    async def checkout(item: str, ctx: Context) -> None:
+        await ctx.step("charge", lambda: charges.append(item), once=True)
+        printed.append(item)
+        if len(printed) == 1:
+            raise ValueError("the printer is busy")
+
+    @mesh.agent
+    async def order(ctx: Context) -> None:
+        async def buy() -> None:
+            await mesh.call(checkout, "tea")
+            if ctx.attempt == 1:
+                node.runs[ctx.run_id].interrupt()
+                await asyncio.Event().wait()
+
+        await ctx.with_options(retry=Retry(2, delay=0)).step("buy", buy)
+
+    async with FakeNode(mesh) as node:
+        await mesh.call("order")
+        assert (charges, printed) == (["tea"], ["tea", "tea"])

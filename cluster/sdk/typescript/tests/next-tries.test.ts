@@ -32,6 +32,25 @@ const mailer = agent({
   run: (_, ctx) => ctx.step("mail", () => (isFirst("mail") ? Promise.reject(new Error("down")) : happen("mail"))),
 });
 
+const checkout = agent({
+  name: "checkout",
+  async run(_, ctx) {
+    await ctx.step("charge", () => happen("charge"), { once: true });
+    return ctx.step("print", () => (isFirst("print") ? Promise.reject(new Error("down")) : "charge"));
+  },
+});
+
+const starting = agent({ name: "starting", run: async () => (await client.start(checkout, null)).result() });
+const streaming = agent({ name: "streaming", run: () => Array.fromAsync(client.stream(checkout, null)) });
+const looking = agent({
+  name: "looking",
+  async run(_, ctx) {
+    await client.ask(account.at("poll").look());
+    await ctx.step("look", () => client.ask(account.at("poll").look()));
+    return effects.length;
+  },
+});
+
 async function inTurn(take: (item: string) => PromiseLike<unknown>): Promise<unknown[]> {
   return [await take("a"), await take("a"), await take("refused")];
 }
@@ -47,6 +66,10 @@ const cases: Record<string, [(ctx: Context) => PromiseLike<unknown>, string[]]> 
   inner: [(ctx) => ctx.step("inner", async () => [await client.ask(account.at("in").debit({ item: "a" }))]), ["a"]],
   run: [async () => [await client.call(mailer, null)], ["mail"]],
   started: [async () => [await (await client.start(mailer, null)).result()], ["mail"]],
+  failedRun: [async () => [await client.call(checkout, null)], ["charge"]],
+  failedStart: [async () => [await (await client.start(checkout, null)).result()], ["charge"]],
+  failedStream: [() => Array.fromAsync(client.stream(checkout, null)), ["charge"]],
+  replacedRun: [async () => [await client.call(mailer, null).catch(() => client.call(mailer, null))], ["mail"]],
   once: [async (ctx) => [await pay(ctx, "a")], ["a"]],
 };
 
@@ -70,7 +93,7 @@ const tried = agent({
     ),
 });
 
-const mesh = await startTestMesh({ agents: [tried, mailer, account] });
+const mesh = await startTestMesh({ agents: [tried, mailer, checkout, starting, streaming, looking, account] });
 after(() => mesh.stop());
 const client: Client = new Client({ url: mesh.node.url, token: mesh.node.token });
 
@@ -93,6 +116,30 @@ for (const [name, [, expected]] of Object.entries(cases)) {
 test("concurrent once steps without an input keep their own results", async () => {
   assert.deepEqual(await (await begin("hidden")).result(), ["a", "b", "c"]);
   assert.deepEqual(effects.toSorted(), ["a", "b", "c"]);
+});
+
+test("a retry continues a run that was started outside a step", async () => {
+  seen.clear();
+  effects = [];
+  const failed = await mesh.start(starting, null);
+  await assert.rejects(failed.result(), /down/);
+  assert.deepEqual([await (await failed.retry()).result(), effects], ["charge", ["charge"]]);
+  seen.clear();
+  await assert.rejects(mesh.call(streaming, null), /read the stream in a step/);
+});
+
+test("a flow polls through a client's call of a read-only method", async () => {
+  effects = [];
+  const flow = { retry: ["looking", { filter: "input == 4" }], max_attempts: 2, initial_delay_seconds: 0 };
+  const poll = { apiVersion: "meshnode/v1", kind: "Flow", metadata: { name: "poll" }, spec: { flow } };
+  const headers = { Authorization: `Bearer ${mesh.node.token}`, "Content-Type": "application/json" };
+  const response = await fetch(`${mesh.node.url}/v1/definitions`, {
+    method: "POST",
+    headers,
+    body: JSON.stringify(poll),
+  });
+  assert.ok(response.ok, await response.text());
+  assert.equal(await client.call("poll", null), 4);
 });
 
 test("each try calls a read-only method", async () => {

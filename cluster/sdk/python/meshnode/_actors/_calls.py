@@ -65,6 +65,7 @@ class ActorCall(Generic[Reply]):
         self._adapter, self._returns = _json.adapter_for(returns), returns
         self._is_internal = False
         """The method has no `@method`, so only a timer or a callback can call it."""
+        self._is_readonly = False
         self._place, self._is_used = _caller(), False
         if (turn := _current_turn.get()) is not None and turn.is_open:
             turn.calls.append(self)

@@ -13,10 +13,10 @@ from urllib.parse import quote
 
 from .. import _tracing
 from .._actors._calls import ActorCall, refuse_in_method, take_message
-from .._derived_keys import key_for, on_failure
+from .._derived_keys import has_failed_earlier, key_for, on_failure
 from .._errors import Conflict, InvalidInput, InvalidOutput, InvocationMismatch, MeshError, MeshTimeout
 from .._network._address import find_nodes
-from .._network._http import GaveUp, Response, ServerEvent, Transport, segment
+from .._network._http import Deadline, GaveUp, Response, ServerEvent, Transport, segment
 from .._recording import is_recording, recorded
 from .._values import _json
 from .._values._contract import AgentContract, CatalogEntry
@@ -98,6 +98,7 @@ class Client(Schedules, Sessions, Documents):
         path, body, plain = await self._prepare(name, "call", payload, options, files)
 
         async def send() -> Any:
+            deadline = Deadline(timeout, f"the call of '{agent_name(name)}'")
             with key_for(idempotency_key, path, plain, durable=delivery == "durable") as key:
                 headers = self._run_headers(name, session, delivery, key)
                 try:
@@ -108,7 +109,11 @@ class Client(Schedules, Sessions, Documents):
                     raise
                 if delivery == "durable":
                     self._note_key_prefix(name, response)
-                return completed(response.json())
+                if (ended := response.json())["status"] in ("failed", "canceled") and key != idempotency_key:
+                    run = self.get_run(ended["id"])
+                    run._on_failure = on_failure(key, path, plain)
+                    return await run._completed(deadline.remaining(), stops_at_question=True, is_exact=True)
+                return completed(ended)
 
         return outcome(await recorded("call", path, plain, send), output_type(name) if returns is None else returns)
 
@@ -144,13 +149,18 @@ class Client(Schedules, Sessions, Documents):
         options = run_options(session, context, budget) | start_options(labels, priority, user, on_busy, base)
         path, body, plain = await self._prepare(name, "stream", payload, options, files)
         root: list[str] = []
+        note_failure = None
         contract = await self._checked_contract(agent_name(name), "stream")
         or_output = contract.kind == "Function" and not contract.streaming
         with key_for(idempotency_key, path, plain, durable=delivery == "durable") as key:
             headers = self._run_headers(name, session, delivery, key)
             if is_recording():  # A replay reads the same run again, so that run is always durable.
-                id, _ = await self._start(name, session, (path, body), (path, plain), idempotency_key, timeout)
-                root.append(id)
+                run = await self._start(name, session, (path, body), (path, plain), idempotency_key, timeout)
+                root.append(run.id)
+                events, note_failure = run._events(None, timeout), run._on_failure
+            elif key != idempotency_key and has_failed_earlier():
+                id = await self._post_start(name, (path, body), (path, plain), headers, timeout)
+                root.append(await self.get_run(id)._last_try())
                 events = self.get_run(root[0])._events(None, timeout)
             else:
                 events = self._events_either(
@@ -161,7 +171,7 @@ class Client(Schedules, Sessions, Documents):
                     repeatable=delivery == "durable",
                     resume_at=lambda: f"/v1/runs/{root[0]}/events",
                 )
-            chunks = chunks_of(self._transport, events, root, timeout, or_output, on_reset, on_question)
+            chunks = chunks_of(self._transport, events, root, timeout, or_output, on_reset, on_question, note_failure)
             try:
                 async with contextlib.aclosing(chunks):
                     async for chunk in chunks:
@@ -208,10 +218,7 @@ class Client(Schedules, Sessions, Documents):
         posting = {"webhook": webhook, "webhook_secret": webhook_secret}
         options |= {field: value for field, value in posting.items() if value is not None}
         path, body, plain = await self._prepare(name, "send", payload, options, files)
-        id, note_failure = await self._start(name, session, (path, body), (path, plain), idempotency_key, timeout)
-        run = Run(self._transport, id, output_type(name))
-        run._on_failure = note_failure
-        return run
+        return await self._start(name, session, (path, body), (path, plain), idempotency_key, timeout)
 
     def get_run(self, id: str) -> Run:
         """A handle to an existing run. It makes no request."""
@@ -358,25 +365,36 @@ class Client(Schedules, Sessions, Documents):
         plain: Request,
         given: str | None,
         timeout: float | None,
-    ) -> tuple[str, Callable[[], None]]:
-        """Returns the run's id, and a function that tells the current step that the run has failed."""
-        note_failure = on_failure(None)
+    ) -> Run:
+        """In a step's further try, it returns the retry of the run that has failed."""
+        # A replay does not call `send`.
+        note_failure = on_failure(None, *plain) if is_recording() and not given else None
 
         async def send() -> str:
             nonlocal note_failure
             with key_for(given, *plain) as key:
-                note_failure = on_failure(None if given else key)
-                headers = {**self._run_headers(agent, session, "durable", key), "Prefer": "respond-async"}
-                try:
-                    response = await self._post_either(exact, plain, headers=headers, timeout=timeout)
-                except MeshError as error:
-                    _attribute(error, agent_name(agent), headers, goes_on=False)
-                    raise
-            self._note_key_prefix(agent, response)
-            return str(response.json()["id"])
+                headers = self._run_headers(agent, session, "durable", key)
+                id = await self._post_start(agent, exact, plain, headers, timeout)
+            if key == given:
+                return id
+            note_failure = on_failure(key, *plain)
+            return await self.get_run(id)._last_try() if has_failed_earlier() else id
 
-        id = await recorded("start", *plain, send)
-        return id, note_failure
+        run = Run(self._transport, await recorded("start", *plain, send), output_type(agent))
+        run._on_failure = note_failure
+        return run
+
+    async def _post_start(
+        self, agent: Target, exact: Request, plain: Request, headers: dict[str, str], timeout: float | None
+    ) -> str:
+        headers = {**headers, "Prefer": "respond-async"}
+        try:
+            response = await self._post_either(exact, plain, headers=headers, timeout=timeout)
+        except MeshError as error:
+            _attribute(error, agent_name(agent), headers, goes_on=False)
+            raise
+        self._note_key_prefix(agent, response)
+        return str(response.json()["id"])
 
     def _input_type(self, agent: Target) -> Any:
         return input_type(agent)
@@ -436,6 +454,7 @@ class Client(Schedules, Sessions, Documents):
         is_typed: bool = False,
     ) -> Any:
         name, query, noted = "ask" if verb == "call" else "tell", "", {}
+        is_effect = verb != "call" or not (isinstance(path, ActorCall) and path._is_readonly)
         if not isinstance(path, str):
             call = take_message(path, message, f"mesh.{name}")
             noted = call._body(is_reply_typed=is_typed)
@@ -452,7 +471,7 @@ class Client(Schedules, Sessions, Documents):
         async def send() -> Any:
             began, left = time.monotonic(), timeout
             for consumed in itertools.count():
-                with key_for(given, route, body, delay=delay, durable=delivery == "durable") as key:
+                with key_for(given, route, body, delay=delay, durable=is_effect and delivery == "durable") as key:
                     headers = _headers(delivery, key) | ({"Meshnode-Delay-Ms": delay} if delay else {})
                     if verb == "call":
                         headers["Meshnode-Deadline-Ms"] = str(max(1, milliseconds(left)))
@@ -465,7 +484,7 @@ class Client(Schedules, Sessions, Documents):
                         if not is_consumed or error._is_refusal or left <= 0 or consumed == _CONSUMED_KEYS_MAX:
                             raise
 
-        return await recorded(name, route, body, send)
+        return await recorded(name, route, body, send, is_effect=is_effect)
 
     async def _send_message(self, exact: Request, plain: Request, headers: dict[str, str], timeout: float) -> Any:
         key = headers.get("Idempotency-Key")

@@ -11,10 +11,10 @@ from typing import Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from .._derived_keys import key_for
+from .._derived_keys import has_failed_earlier, key_for
 from .._errors import ChunkSequenceError, Conflict, InputRequired, InvalidOutput, NotFound, RunCanceled, from_wire
 from .._network._http import Deadline, ServerEvent, Transport, segment
-from .._recording import recorded
+from .._recording import is_recording, recorded
 from .._threads import invoke
 from .._values import _json
 from .._values._chunks import ChunkFilter
@@ -26,6 +26,8 @@ from ._retries import RetryPreview, settlements
 from ._workspaces import Workspace
 
 FINAL = ("completed", "failed", "canceled")
+_STOPPED = ("failed", "canceled")
+_STREAM_IN_STEP = "a retry of the caller reads this failed run again; to continue it instead, read the stream in a step"
 EXACT = {"Meshnode-Exact": "true"}
 """With this header, a run has the note of its output."""
 
@@ -148,8 +150,8 @@ class Run:
         self._path = f"/v1/runs/{segment(id)}"
         self._known: str | None = None
         """The latest run that is known to continue this one."""
-        self._on_failure: Callable[[], None] = lambda: None
-        """Tells the step that has started the run."""
+        self._on_failure: Callable[[str], None] | None = None
+        """Set if another run has started this one without a key of its own. Its further tries continue this one."""
 
     def __repr__(self) -> str:
         return f"Run({self.id!r})"
@@ -181,10 +183,7 @@ class Run:
         """Waits until the run has ended, also while it needs input. Returns its output, or raises its error."""
 
         async def read() -> Any:
-            run = await self._follow(timeout, stops_at_question=False)
-            if run["status"] == "completed" and not is_plain(self._returns):
-                run = (await self._transport.request("GET", f"/v1/runs/{segment(run['id'])}", headers=EXACT)).json()
-            return completed(run)
+            return await self._completed(timeout, stops_at_question=False, is_exact=not is_plain(self._returns))
 
         # The run may have expired when its caller is replayed.
         return outcome(await recorded("result", self._path, None, read, is_effect=False), self._returns)
@@ -207,7 +206,8 @@ class Run:
 
     def stream(self, timeout: float | None = None) -> AsyncGenerator[Any]:
         """The run's own chunks from its start, as `AgentMesh.stream` yields them."""
-        return chunks_of(self._transport, self._events(None, timeout), [self.id], timeout)
+        events = self._events(None, timeout)
+        return chunks_of(self._transport, events, [self.id], timeout, on_failure=self._on_failure)
 
     async def resume(
         self, input: Any, *, question: str | Question | None = None, by: str | None = None, comment: str | None = None
@@ -300,7 +300,45 @@ class Run:
             id = info.latest or info.continued_as
         return info
 
+    async def _completed(self, timeout: float | None, *, stops_at_question: bool, is_exact: bool) -> dict[str, Any]:
+        run = await self._follow(timeout, stops_at_question)
+        if run["status"] == "completed" and is_exact:
+            run = (await self._transport.request("GET", f"/v1/runs/{segment(run['id'])}", headers=EXACT)).json()
+        return completed(run)
+
+    async def _last_try(self) -> str:
+        """The id of its latest retry, or its own. Retries a run whose failure an earlier try of the step has met.
+
+        A run is retried only once and names its retry, so the step finds the same one after a crash.
+        """
+        id = self.id
+        while (run := await self._transport.get(f"/v1/runs/{segment(id)}", follow="true"))["status"] in _STOPPED:
+            failed = Run(self._transport, run["id"])
+            if run.get("retried_as"):
+                id = run["retried_as"]
+            elif run["status"] == "failed" and has_failed_earlier(failed.id):
+                try:
+                    id = (await failed.retry()).id
+                except Conflict:
+                    if not (await self._transport.get(failed._path)).get("retried_as"):
+                        raise
+            else:
+                break
+        return id
+
     async def _follow(self, timeout: float | None, stops_at_question: bool) -> Any:
+        """Like `_follow_chain`. If another run has started this one, it goes on with the retries."""
+        deadline = Deadline(timeout, f"the run {self.id}")
+        run = await self._follow_chain(timeout, stops_at_question)
+        # A replay of `wait` outside a step must see the same run again.
+        while self._on_failure is not None and not is_recording() and run["status"] in _STOPPED:
+            if (id := await Run(self._transport, run["id"])._last_try()) == run["id"]:
+                self._on_failure(id if run["status"] == "failed" else "")
+                break
+            run = await Run(self._transport, id)._follow_chain(deadline.remaining(), stops_at_question)
+        return run
+
+    async def _follow_chain(self, timeout: float | None, stops_at_question: bool) -> Any:
         """The JSON of the last run of the chain, once that has ended."""
         deadline = Deadline(timeout, f"the run {self.id}")
         while True:
@@ -313,8 +351,6 @@ class Run:
                         if view.get("questions"):
                             return view
             if not (successor := event.data.get("continued_as")):
-                if event.name != "completed":
-                    self._on_failure()
                 return event.data
             self._known, timeout = event.data.get("latest") or successor, deadline.remaining()
 
@@ -355,8 +391,14 @@ def outcome(run: Mapping[str, Any], returns: Any = None) -> Any:
         )
     canceled = RunCanceled(f"the run {id} of '{agent}' was canceled", agent=agent, request_id=id)
     error = canceled if status == "canceled" else with_input_errors(from_wire(run.get("error") or {}, agent, id))
-    error._has_failed = True
+    error._failed_run = _run_to_continue(run)
+    error._has_failed = not error._failed_run
     raise error
+
+
+def _run_to_continue(run: Mapping[str, Any]) -> str:
+    """Empty for a run that was canceled, unless a retry has taken over from it."""
+    return str(run["id"]) if run["status"] == "failed" or run.get("retried_as") else ""
 
 
 async def chunks_of(
@@ -367,6 +409,7 @@ async def chunks_of(
     or_output: bool = False,
     on_reset: Callable[[], object] | None = None,
     on_question: Callable[[Question], Any] | None = None,
+    on_failure: Callable[[str], None] | None = None,
 ) -> AsyncGenerator[Any]:
     """The chunks of the run whose id is in `root`, and of the runs that continue it.
 
@@ -392,6 +435,10 @@ async def chunks_of(
                     elif name == "reset":
                         chunks.reset(event.get("step"))
                     elif name in FINAL:
+                        if name != "completed" and on_failure is not None:
+                            on_failure(_run_to_continue(event["data"]))
+                            if is_recording() and (failure := event["data"].get("error")):
+                                failure["message"] += f"; {_STREAM_IN_STEP}"
                         outcome(event["data"])
                         chunks.finish()
                 except ChunkSequenceError as error:

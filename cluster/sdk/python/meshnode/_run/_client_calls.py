@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
+import functools
 from collections import deque
 from collections.abc import Awaitable, Callable
 from typing import Any
@@ -22,7 +23,10 @@ from ._scope import Scope, current_scope
 from ._steps import current_step, run_step
 
 _BLOCKED_SECONDS = 30
+_BARE_BLOCKED_SECONDS = 1
 _job_scope: contextvars.ContextVar[Scope | None] = contextvars.ContextVar("meshnode_job_scope", default=None)
+_is_bare_thread = contextvars.ContextVar("meshnode_bare_thread", default=False)
+"""Such a thread may outlive the execution, and nobody sees its errors. So a call that cannot be recorded is sent."""
 
 
 class ClientCalls:
@@ -43,11 +47,24 @@ class ClientCalls:
 
     @property
     def is_recording(self) -> bool:
+        if self._execution.is_stopped and _is_bare_thread.get():
+            return False
         is_outside_steps = current_step.get() is None and _scope() is not None
         return is_outside_steps and not self._execution.frame.get("ephemeral")
 
     async def record(self, call: ClientCall) -> Any:
         """Any thread's event loop may call it."""
+        if not _is_bare_thread.get():
+            return await self._record(call)
+        sending = functools.cache(lambda: asyncio.ensure_future(call.send()))
+        try:
+            return await self._record(call._replace(send=lambda: asyncio.shield(sending())))
+        except asyncio.CancelledError:
+            if not self._execution.is_stopped:
+                raise
+            return await sending()
+
+    async def _record(self, call: ClientCall) -> Any:
         execution, scope, loop = self._execution, _scope(), asyncio.get_running_loop()
         assert scope is not None
         if execution.is_stopped:
@@ -59,7 +76,7 @@ class ClientCalls:
         stem = f"{CLIENT}{call.name}.{request}.{digest(call.name, call.target, scope.prefix, str(scope.taken))[:12]}"
         key = f"{stem}#{scope.count(stem)}"
         if loop is not execution.loop and await self._is_loop_blocked():
-            if not self._is_past():
+            if not self._is_past() and not _is_bare_thread.get():
                 raise RuntimeError(
                     f"the agent blocks its event loop while it waits for {call.name}, so that cannot be recorded, and "
                     "each replay would repeat it; await the method of a Mesh instead, or call it in a step"
@@ -75,7 +92,8 @@ class ClientCalls:
         if blocked_loop.get() is self._execution.loop:
             return True
         answer = contextvars.Context().run(asyncio.run_coroutine_threadsafe, asyncio.sleep(0), self._execution.loop)
-        return not (await asyncio.wait([asyncio.wrap_future(answer)], timeout=_BLOCKED_SECONDS))[0]
+        seconds = _BARE_BLOCKED_SECONDS if _is_bare_thread.get() else _BLOCKED_SECONDS
+        return not (await asyncio.wait([asyncio.wrap_future(answer)], timeout=seconds))[0]
 
     async def _take(self, own: str, call: ClientCall, send: Callable[[], Awaitable[Any]]) -> Any:
         execution = self._execution
@@ -133,14 +151,14 @@ class ClientCalls:
             return await send()
 
 
-def recording_job(job: Callable[[], Any]) -> Callable[[], Any]:
-    """For a thread of a pool, which inherits no context."""
+def recording_job(job: Callable[[], Any], *, is_pooled: bool = True) -> Callable[[], Any]:
+    """For a thread, which inherits no context."""
     if not is_recording():
         return job
     recorder, scope = current_recorder.get(), _scope()
 
     def run() -> Any:
-        with setting(current_recorder, recorder), setting(_job_scope, scope):
+        with setting(current_recorder, recorder), setting(_job_scope, scope), setting(_is_bare_thread, not is_pooled):
             return job()
 
     return run

@@ -72,7 +72,10 @@ def _following_start(start: Callable[[Any], None]) -> Callable[[Any], None]:
         scope, observer = current_scope.get(), current_observer.get()
         if scope is not None and observer is not None and _origin(sys._getframe()) not in _POOLS:
             target = functools.partial(getattr(thread, "_target", None) or thread.run, *getattr(thread, "_args", ()))
-            thread.run = functools.partial(_run, _job(scope, target), observer, thread.run, is_pooled=False)
+            # A library's thread may serve other runs too.
+            is_own = _origin(sys._getframe()) == scope.package
+            run = recording_job(thread.run, is_pooled=False) if is_own else thread.run
+            thread.run = functools.partial(_run, _job(scope, target), observer, run, is_pooled=False)
         elif current_turn.get() is not None and _origin(sys._getframe()) not in _POOLS:
             thread.run = in_turn(thread.run)
         start(thread)

@@ -10,6 +10,7 @@ from aiohttp import web
 from .._network._connection import Frame
 from ._actor_calls import ActorRoutes
 from ._actors import ActorHost
+from ._further_tries import continue_child
 from ._runs import FakeRun
 from ._schemas import fits, violations
 
@@ -37,7 +38,8 @@ def add_routes(node: Served) -> None:
             web.post("/v1/runs/{id}/cancel", api.cancel),
             web.post("/v1/runs/{id}/resume", api.resume),
             web.post("/v1/runs/{id}/signals/{name}", api.signal),
-            web.route("*", "/v1/runs/{id}/retry", _unsupported),
+            web.post("/v1/runs/{id}/retry", api.retry),
+            web.get("/v1/runs/{id}/retry", _unsupported),
             web.post("/v1/runs/{verb:cancel|retry|delete}", _unsupported),
             web.put("/v1/agents/{name}/version", _unsupported),
             web.route("*", "/v1/{what:versions|sessions|schedules.*}", _unsupported),
@@ -159,6 +161,19 @@ class _API:
     async def cancel(self, request: web.Request) -> web.Response:
         (run := self._run(request).latest()).cancel_run()
         return web.json_response(run.view())
+
+    async def retry(self, request: web.Request) -> web.Response:
+        """Only what a step's next try needs."""
+        earlier = self._node.runs.get(request.match_info["id"])
+        if earlier is None or earlier.view()["status"] != "failed" or any((await request.json()).values()):
+            return await _unsupported(request)
+        if earlier.retried_as:
+            raise _refusal(web.HTTPConflict, "conflict", f"run {earlier.id} was already retried")
+        start = {name: value for name, value in earlier.request.items() if name != "continued_from"}
+        continue_child(run := FakeRun(self._node, earlier.agent, start), earlier)
+        earlier.retried_as = run.id
+        self._node.work()
+        return web.json_response(run.view(), status=202)
 
     async def signal(self, request: web.Request) -> web.Response:
         body, name = await request.json(), request.match_info["name"]

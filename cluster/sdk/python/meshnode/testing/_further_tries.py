@@ -50,4 +50,6 @@ def _repeated(steps: dict[str, Step]) -> set[str]:
 
 
 def _is_unknown(step: Step) -> bool:
-    return step.result is None or step.result.get("error", {}).get("code") in _UNKNOWN
+    error = (step.result or {}).get("error") or {}
+    is_lost = (error.get("details") or {}).get("outcome") == "unknown"
+    return step.result is None or is_lost or error.get("code") in _UNKNOWN

@@ -72,7 +72,8 @@ class FakeNode:
     Unlike a real node, it does not queue a session's runs, limit concurrency or rates, pause an actor that sends to a
     full mailbox, or order messages by priority, and a run whose code has diverged fails instead of stalling. Its
     sessions keep only the runs that completed, and it never shortens a conversation. It refuses what operates runs:
-    retries, bulk changes, versions, schedules, bases, `on_busy`, `worker --check` and the methods for sessions.
+    a retry with options, bulk changes, versions, schedules, bases, `on_busy`, `worker --check` and the methods for
+    sessions. Its retry of a failed run matches steps only by their keys.
     """
 
     def __init__(

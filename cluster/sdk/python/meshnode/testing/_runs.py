@@ -157,6 +157,7 @@ class FakeRun:
         """Those that it has not received yet, each with its number and its name."""
         self.signal_keys: set[tuple[str, str]] = set()
         self.successor: FakeRun | None = None
+        self.retried_as: str | None = None
         self.reports = Reports()
         self.undoing: Undoing | None = None
         self.undoes_on_failure: bool = bool(
@@ -221,6 +222,7 @@ class FakeRun:
             "steps": [step.view() for step in self.steps.values()],
             **{"labels": self.request.get("labels") or {}, "priority": self.request.get("priority") or 0},
             **{"user": self.request.get("user"), "stalled": None, "forked_from": None},
+            **({"retried_as": self.retried_as} if self.retried_as else {}),
             "version": version_of(contract),
             "waiting_for": self._waiting_for(),
             **({"actor": self.request["actor"]} if "actor" in self.request else {}),

@@ -11,6 +11,7 @@ import { canonicalPath } from "./paths.ts";
 export interface Callee {
   readonly name: string;
   readonly isPrivate: boolean;
+  readonly isReadonly?: boolean;
   /** Whether its code is elsewhere, so that its schemas may describe only a part. */
   readonly isRemote?: boolean;
   readonly input: FieldSchema;

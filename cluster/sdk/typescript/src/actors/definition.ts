@@ -82,6 +82,7 @@ export class ActorDefinition extends ActorInterface {
       if (output) this.outputs.set(name, new OutputSchema(output, `the output of ${name} of ${path}`));
       this.declare(name, handler.options, {
         isPrivate: Boolean(handler.options.private),
+        isReadonly: Boolean(handler.options.readonly),
         reply: this.outputs.get(name)?.reader,
       });
     }

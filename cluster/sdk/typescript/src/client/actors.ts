@@ -64,9 +64,10 @@ async function post(transport: Transport, verb: "call" | "send", call: Call, opt
   const path = withQuery(routeOf(verb, call.path), { method: call.method?.name });
   const deadline = new Deadline(`the ${verb} of ${call}`, options);
   const delay = `${duration(options.delayMs, "delayMs", 0) || ""}`;
-  return await recorded(verb === "call" ? "ask" : "tell", { path, body: call.json }, async () => {
+  const isEffect = verb !== "call" || !call.method?.isReadonly;
+  const send = async () => {
     for (let consumed = 0; ; consumed++) {
-      const derived = options.idempotencyKey === undefined ? derivedKey(path, call.json, delay) : undefined;
+      const derived = isEffect && options.idempotencyKey === undefined ? derivedKey(path, call.json, delay) : undefined;
       const key = derived?.key ?? idempotencyKey(options.idempotencyKey);
       const headers = { "Idempotency-Key": key, ...(delay && { "Meshnode-Delay-Ms": delay }) };
       if (verb === "call") {
@@ -94,7 +95,8 @@ async function post(transport: Transport, verb: "call" | "send", call: Call, opt
         if (!(derived && isConsumed && consumed < CONSUMED_KEYS_MAX)) throw withKey(error, key);
       }
     }
-  });
+  };
+  return await recorded(verb === "call" ? "ask" : "tell", { path, body: call.json }, send, isEffect);
 }
 
 /** `URL` would resolve a segment of dots, and the request would go to another actor or route. */

@@ -10,10 +10,20 @@ import { checkOptions } from "../worker/options.ts";
 import { ask, type MessageOptions, type TellOptions, tell, watch } from "./actors.ts";
 import { Base, pathOfBases } from "./base.ts";
 import { Deadline, type WaitOptions } from "./deadline.ts";
-import { currentRecorder, derivedKey, idempotencyKey, recorded, refuseInTurn } from "./keys.ts";
+import { currentRecorder, currentStep, derivedKey, idempotencyKey, recorded, refuseInTurn } from "./keys.ts";
 import { KVStore } from "./kv.ts";
 import { KeyPrefixes } from "./prefixes.ts";
-import { chunksOf, completed, notingFailure, outcome, pathOf, Run, type Streamed, type StreamOptions } from "./run.ts";
+import {
+  chunksOf,
+  completed,
+  lastTry,
+  outcome,
+  pathOf,
+  Run,
+  settleTries,
+  type Streamed,
+  type StreamOptions,
+} from "./run.ts";
 import { Session } from "./session.ts";
 import { Store } from "./store.ts";
 import { type PublishOptions, publish, type SubscribeOptions, subscribe } from "./subjects.ts";
@@ -147,7 +157,7 @@ export class Client {
       const answer = await this.#transport.json<RunInfo>({ ...request, waits: true }, deadline).catch((error) => {
         throw attributed(error, agent, request);
       });
-      return completed(notingFailure(answer, request.onFailure));
+      return completed(await settleTries(this.#transport, answer, deadline, true, request.onFailure));
     });
     return (await outcome(run, agent)) as Output;
   }
@@ -167,8 +177,9 @@ export class Client {
     checkOptions(options, `${CALLING} onReset onQuestion`, "stream");
     const deadline = new Deadline(`the stream of '${nameOf(agent)}'`, options, CALL_MS);
     const plain = await this.#runRequest(agent, input, options);
-    // A replay reads the same run again.
-    const run: Streamed = currentRecorder.find?.() ? await this.#start(agent, plain, options, deadline) : {};
+    // A replay reads the same run again, and a step's further try may read a retry.
+    const run: Streamed =
+      currentRecorder.find?.() || hasFailedEarlier() ? await this.#start(agent, plain, options, deadline) : {};
     const resumed = () => `${pathOf(run.id ?? "")}/events`;
     const request: Request = run.id ? { path: resumed() } : this.#withKey(plain, options);
     run.onFailure ??= request.onFailure;
@@ -355,7 +366,9 @@ export class Client {
     options: CallOptions,
     deadline: Deadline,
   ): Promise<Streamed & { id: string }> {
-    let onFailure: (() => void) | undefined;
+    // A replay does not send the request.
+    let onFailure: Streamed["onFailure"] =
+      currentRecorder.find?.() && options.idempotencyKey === undefined ? () => {} : undefined;
     const id = await recorded("start", plain, async () => {
       const request = this.#withKey(plain, options);
       onFailure = request.onFailure;
@@ -363,7 +376,7 @@ export class Client {
       const run = await this.#transport.json<RunInfo>({ ...request, headers }, deadline).catch((error) => {
         throw attributed(error, agent, request);
       });
-      return run.id;
+      return onFailure && hasFailedEarlier() ? await lastTry(this.#transport, run.id, deadline) : run.id;
     });
     return { id, onFailure };
   }
@@ -388,6 +401,7 @@ export class Client {
 type RunRequest = { path: string; body: string };
 type Named = string | { readonly name: string };
 
+const hasFailedEarlier = () => currentStep.failedRuns?.()?.hasFailedEarlier();
 const nameOf = (agent: Named) => (typeof agent === "string" ? agent : agent?.name);
 
 async function encodeFiles(given: Iterable<Blob>): Promise<object[]> {

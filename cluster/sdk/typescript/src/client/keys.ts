@@ -19,8 +19,15 @@ export interface DerivedKey {
   key: string;
   /** The node has refused the request, so the next identical one gets this key. A replay then repeats no effect. */
   giveBack(): void;
-  /** An actor has refused the request, or its turn or its run has failed. The step's next try sends it again. */
-  noteFailure(): void;
+  /** The request has failed. The step's next try sends it again, unless it has started a run that `isContinued`. */
+  noteFailure(isContinued?: boolean): void;
+}
+
+/** The runs whose failures the tries of a step have met. */
+export interface FailedRuns {
+  noteFailedRun(id: string): void;
+  /** Whether an earlier try has met the failure of this run, or without one, of any request. */
+  hasFailedEarlier(id?: string): boolean;
 }
 
 interface KeySource {
@@ -53,7 +60,7 @@ export interface ClientCall {
 }
 
 /** The worker sets these. The client also runs in browsers, so it cannot find the current step or turn itself. */
-export const currentStep: Partial<KeySource> = {};
+export const currentStep: Partial<KeySource> & { failedRuns?: () => FailedRuns | undefined } = {};
 export const currentTurn: { find?: () => CurrentTurn | undefined } = {};
 export const currentRun: { find?: () => CurrentRun | undefined } = {};
 /** Finds none inside a step or a turn, or in an ephemeral run. */

@@ -4,10 +4,13 @@ import { encode, exact } from "../values.ts";
 import { checkOptions } from "../worker/options.ts";
 import { ChunkFilter, sequenceError } from "./chunks.ts";
 import { Deadline, type WaitOptions } from "./deadline.ts";
-import { derivedKey, idempotencyKey, recorded } from "./keys.ts";
+import { currentRecorder, currentStep, derivedKey, idempotencyKey, recorded } from "./keys.ts";
 import { segment, type Transport, withQuery } from "./transport.ts";
 import type { AgentInfo, Question, RetryPreview, RunEvent, RunInfo, StepDetail } from "./types.ts";
 import { Workspace } from "./workspace.ts";
+
+const STREAM_IN_STEP =
+  "a retry of the caller reads this failed run again; to continue it instead, read the stream in a step";
 
 export interface StreamOptions extends WaitOptions {
   /**
@@ -33,6 +36,9 @@ export interface RetryPreviewOptions extends WaitOptions {
   acceptChanges?: boolean;
 }
 
+/** Set if another run has started the run without a key of its own. Its further tries then continue the run. */
+type OnFailure = ((isContinued: boolean) => void) | undefined;
+
 /** A person's decision about a step: it shall execute, or it has happened with this result. */
 export type Settlement = { execute: true } | { result: unknown };
 
@@ -57,11 +63,10 @@ export class Run<Output = unknown, Chunk = unknown> {
   readonly #path: string;
   /** Its definition or its name, if that is known. */
   readonly #agent: unknown;
-  /** Tells the step that has started the run. */
-  readonly #onFailure: (() => void) | undefined;
+  readonly #onFailure: OnFailure;
 
   /** @internal */
-  constructor(transport: Transport, id: string, agent?: unknown, onFailure?: () => void) {
+  constructor(transport: Transport, id: string, agent?: unknown, onFailure?: OnFailure) {
     this.#onFailure = onFailure;
     this.#agent = agent;
     this.id = id;
@@ -116,15 +121,13 @@ export class Run<Output = unknown, Chunk = unknown> {
 
   /** Waits until the run has ended or needs input. */
   async wait(options: WaitOptions = {}): Promise<RunInfo<Output>> {
-    const run = await settle(this.#transport, this.id, this.#deadline(options, [], Infinity), true);
-    return this.#typed(notingFailure(run, this.#onFailure));
+    return this.#typed(await this.#settle(this.#deadline(options, [], Infinity), true));
   }
 
   /** Waits until the run has ended, also while it needs input. Returns its output, or throws its error. */
   async result(options: WaitOptions = {}): Promise<Output> {
     const deadline = this.#deadline(options, [], Infinity);
-    const read = async () =>
-      completed(notingFailure(await settle(this.#transport, this.id, deadline, false), this.#onFailure));
+    const read = async () => completed(await this.#settle(deadline, false));
     // The run may have expired when its caller is replayed.
     return outcome(await recorded("result", { path: this.#path }, read, false), this.#agent) as Output;
   }
@@ -205,6 +208,12 @@ export class Run<Output = unknown, Chunk = unknown> {
     await this.#transport.remove("delete", { method: "DELETE", path: this.#path }, this.#deadline(options));
   }
 
+  async #settle(deadline: Deadline, orAsks: boolean): Promise<RunInfo> {
+    const run = await settle(this.#transport, this.id, deadline, orAsks);
+    // A replay of `wait` outside a step must see the same run again.
+    return currentRecorder.find?.() ? run : settleTries(this.#transport, run, deadline, orAsks, this.#onFailure);
+  }
+
   async #typed(run: RunInfo): Promise<RunInfo<Output>> {
     const isEncoded = run.status === "completed" && !run.continued_as && readerOf(this.#agent);
     return (isEncoded ? { ...run, output: await outcome(run, this.#agent) } : run) as RunInfo<Output>;
@@ -279,13 +288,54 @@ export function completed(run: RunInfo): RunInfo {
 /** @internal The run whose chunks are read. */
 export interface Streamed {
   id?: string;
-  onFailure?: (() => void) | undefined;
+  onFailure?: OnFailure;
 }
 
-/** @internal Calls `onFailure` if the run has failed or was canceled. */
-export function notingFailure(run: RunInfo, onFailure: (() => void) | undefined): RunInfo {
-  if (run.status === "failed" || run.status === "canceled") onFailure?.();
+const hasStopped = (run: RunInfo) => run.status === "failed" || run.status === "canceled";
+
+/** Tells the step that has started the run, and the one that waits for it, if it has failed or was canceled. */
+function notingFailure(run: RunInfo, onFailure: OnFailure): RunInfo {
+  if (!onFailure || !hasStopped(run)) return run;
+  const isContinued = run.status === "failed" || !!run.retried_as;
+  onFailure(isContinued);
+  if (isContinued) currentStep.failedRuns?.()?.noteFailedRun(run.id);
   return run;
+}
+
+/**
+ * @internal The id of the run's latest retry, or its own. Retries a run whose failure an earlier try of the step has met.
+ * A run is retried only once and names its retry, so the step finds the same one after a crash.
+ */
+export async function lastTry(transport: Transport, id: string, deadline: Deadline): Promise<string> {
+  while (true) {
+    const run = await latest(transport, id, deadline);
+    if (run.retried_as) id = run.retried_as;
+    else if (run.status !== "failed" || !currentStep.failedRuns?.()?.hasFailedEarlier(run.id)) return id;
+    else {
+      const request = { method: "POST", path: `${pathOf(run.id)}/retry`, body: "{}", once: true } as const;
+      try {
+        id = (await transport.json<RunInfo>(request, deadline)).id;
+      } catch (error) {
+        if (!(await latest(transport, run.id, deadline)).retried_as) throw error;
+      }
+    }
+  }
+}
+
+/** @internal If another run has started this one and it has failed, goes on with its retries. */
+export async function settleTries(
+  transport: Transport,
+  run: RunInfo,
+  deadline: Deadline,
+  orAsks: boolean,
+  onFailure: OnFailure,
+): Promise<RunInfo> {
+  while (onFailure && hasStopped(run)) {
+    const id = await lastTry(transport, run.id, deadline);
+    if (id === run.id) break;
+    run = await settle(transport, id, deadline, orAsks);
+  }
+  return notingFailure(run, onFailure);
 }
 
 /** @internal The output of a run that has ended or needs input. Throws its error. */
@@ -322,6 +372,7 @@ export async function* chunksOf(
       let chunks: unknown[] | undefined = [];
       end = endOf(event, current.id);
       if (end) {
+        if (end.error && current.onFailure && currentRecorder.find?.()) end.error.message += `; ${STREAM_IN_STEP}`;
         if (end.status !== "completed") outcome(notingFailure(end, current.onFailure));
         if (!filter.isComplete) chunks = undefined;
       } else if (event.name === "chunk")

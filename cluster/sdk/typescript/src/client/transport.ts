@@ -27,7 +27,7 @@ export interface Request {
   /** Is called if the request fails because a node has not accepted it, for another reason than a timeout. */
   onRefusal?: (() => void) | undefined;
   /** Is called if the request was accepted, and an actor has refused it or its turn or its run has failed. */
-  onFailure?: (() => void) | undefined;
+  onFailure?: ((isContinued?: boolean) => void) | undefined;
   /** Is called with the error's message if the key belongs to an accepted request that has no outcome to repeat. */
   onConflict?: (message: string) => void;
 }

@@ -103,6 +103,7 @@ export interface RunInfo<Output = unknown> {
   warnings?: { step: string | null; message: string }[];
   files?: { name: string; media_type: string; size: number; step?: string | null }[];
   continued_as?: string;
+  retried_as?: string | null;
   /** The run that has taken this run's message with `onBusy: "steer"`. Only that run has chunks and usage. */
   joined?: string;
   [field: string]: unknown;

@@ -21,6 +21,7 @@ import { place, Scope } from "./scope.ts";
 import { Site } from "./site.ts";
 
 currentStep.take = (path, body, delay) => place.getStore()?.scope.step?.keys?.take(path, body, delay);
+currentStep.failedRuns = () => place.getStore()?.scope.step?.keys;
 
 /** What a step's function is given. */
 export interface Step {
