@@ -392,12 +392,12 @@ async def test_migrate_runs_once_and_a_rollback_keeps_the_newer_keys() -> None:
             return self.state.cents
 
     assert (await Turns(Second, version="2").call("add", cents=100))["reply"] == 2
-    turns = Turns(Second, {"euros": 3, "note": "x"}, version="2")
+    turns = Turns(Second, {"euros": 3, "note": "x", "owner": {}}, version="2")
     assert "error" in await turns.call("add", cents=0)
-    assert turns.state == {"euros": 3, "note": "x"}
+    assert turns.state == {"euros": 3, "note": "x", "owner": {}}
     assert [(await turns.call("add", cents=100))["reply"] for _ in range(2)] == [302, 303]
     assert turns.state == {"cents": 303, "note": "x", "owner": {"name": ""}, "$version": "2"}
-    assert seen == [({"euros": 3, "note": "x"}, None)] * 2
+    assert seen == [({"euros": 3, "note": "x", "owner": {}}, None)] * 2
 
     newer = {"cents": 1, "owner": {"name": "Ann", "city": "Ulm"}, "level": 4, "$version": "3"}
     turns = Turns(Second, newer, ["3"], ["3"], version="2")

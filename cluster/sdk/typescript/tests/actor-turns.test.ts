@@ -20,6 +20,7 @@ import {
 } from "../src/worker/index.ts";
 import { serviceOf } from "../src/worker/worker.ts";
 import { until } from "./helpers.ts";
+import { type Untyped, z } from "./zod.ts";
 
 type Wallet = { balance: number; tags: string[]; note?: string };
 // biome-ignore lint/suspicious/noExplicitAny: a test reads the frames as it expects them
@@ -303,10 +304,10 @@ test("state migrates once, and never backwards", async () => {
     version: "2",
     migrate: ({ cents, ...others }, from) => (seen.push(from) ? { ...others, balance: Number(cents) / 100 } : {}),
   });
-  const old = activate(second, { cents: 500, extra: 1 });
+  const old = activate(second, { cents: 500, note: "", tags: [], extra: 1 });
   assert.equal((await old.act(() => Promise.reject(new MeshError("no")))).set, undefined);
   const first = await old.act(() => {});
-  assert.deepEqual([first.set, first.delete], [{ balance: 5, tags: [], $version: "2" }, ["cents"]]);
+  assert.deepEqual([first.set, first.delete], [{ balance: 5, $version: "2" }, ["cents"]]);
   assert.deepEqual((await old.call("credit", { amount: 1 })).set, { balance: 6 });
   await activate(second, { cents: 0, $version: "1" }).act(() => {});
   assert.deepEqual((await activate(second).call("credit", { amount: 1 })).set, { balance: 1, tags: [], $version: "2" });
@@ -315,6 +316,31 @@ test("state migrates once, and never backwards", async () => {
     assert.deepEqual([back.set, back.delete], [{ balance: 1 }, undefined]);
   }
   assert.deepEqual(seen, [undefined, undefined, "1"]);
+});
+
+test("a migration that leaves an unread key beside a field without a value is a fault", async () => {
+  const migrated = async (state: Untyped, stored: object) => {
+    const methods = { look: method({ readonly: true, run: () => 1 }) };
+    const second = actor({ path: "/accounts/{user}", state, methods, version: "2", migrate: (old: Untyped) => old });
+    const { answer, set } = await activate(second, stored).call("look", {});
+    assert.equal(set === undefined, "error" in answer);
+    return answer.error?.message;
+  };
+  const fields = { id: z.string().default(() => crypto.randomUUID()), funds: z.int().default(100) };
+  const nested = z.object({ lines: z.array(z.object(fields)).default([]) });
+  const renaming = z.preprocess((old: Untyped) => ({ funds: old.balance, ...old }), z.object(fields));
+  assert.match(await migrated(state, { cents: 7 }), /key \/cents, .* for \/balance.*remove the key in `migrate`/);
+  assert.match(await migrated(z.object(fields), { balance: 7 }), /key \/balance, .*\/funds/);
+  assert.match(await migrated(nested, { lines: [{}, { balance: 7 }] }), /key \/lines\/1\/balance, .*\/lines\/1\/funds/);
+  for (const balance of [7, 100]) assert.equal(await migrated(renaming, { balance }), undefined);
+  assert.equal(await migrated(z.looseObject(fields), { balance: 7 }), undefined);
+  assert.equal(await migrated(z.object(fields), { id: "a", funds: 7, note: "" }), undefined);
+});
+
+test("a call leaves generated defaults to the actor, so a step's next try sends the same body", () => {
+  const input = z.object({ id: z.string().default(() => crypto.randomUUID()), cents: z.int() });
+  const books: Untyped = actor({ path: "/books/{id}", methods: { book: method({ input, run: () => 1 }) } });
+  assert.equal(books.at("a").book({ cents: 5 }).json, '{"cents":5}');
 });
 
 test("stored data that does not fit names both fixes", async () => {

@@ -86,10 +86,10 @@ class StateModel:
                 object.__setattr__(state, self.keys[key], value)
         return state
 
-    def encode(self, state: Any) -> bytes:
+    def encode(self, state: Any, **options: Any) -> bytes:
         """One JSON object, which may have lost a part of the state."""
         try:
-            return b"{}" if self._adapter is None else self._adapter.dump_json(state, **_AS_STORED)
+            return b"{}" if self._adapter is None else self._adapter.dump_json(state, **_AS_STORED, **options)
         except ValueError as error:
             raise InvalidOutput(f"{self.what} cannot be serialised: {error}") from None
 

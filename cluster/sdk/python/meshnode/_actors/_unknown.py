@@ -67,7 +67,7 @@ class UnknownKeys:
         if isinstance(known, dict):
             loaded.unknown = {key: each for key, each in stored.items() if key not in known}
             self.names.update(loaded.unknown)
-        sources = _paired(known, stored) if isinstance(known, list) else stored
+        sources = paired(known, stored) if isinstance(known, list) else stored
         for key, part in with_json(value, known):
             if isinstance(known[key], dict | list):
                 loaded.parts[key] = self._load(part, known[key], sources.get(key))
@@ -134,7 +134,7 @@ def with_defaults(stored: Any, known: Any) -> Any:
             key: with_defaults(stored[key], each) if key in stored else each for key, each in known.items()
         }
     if isinstance(stored, list) and isinstance(known, list):
-        sources = _paired(stored, known)
+        sources = paired(stored, known)
         return [with_defaults(each, sources.get(index)) for index, each in enumerate(stored)]
     return stored
 
@@ -152,7 +152,7 @@ def _origin(value: Any) -> int:
     return getattr(getattr(value, "__pydantic_fields_set__", None), "origin", id(value))
 
 
-def _paired(items: list[Any], others: list[Any]) -> dict[int, Any]:
+def paired(items: list[Any], others: list[Any]) -> dict[int, Any]:
     """The counterpart of each item. A set or a validator may have reordered, removed or converted some."""
     left, is_whole = dict(enumerate(others)), len(items) == len(others)
     pairs = {index: left.pop(index) for index, each in enumerate(items) if is_whole and _agree(each, others[index])}

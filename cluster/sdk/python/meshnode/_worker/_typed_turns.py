@@ -14,6 +14,7 @@ from .._actors._context import ActorContext, given
 from .._actors._draft import Draft
 from .._actors._model import NOTES, RESERVED, VERSION
 from .._actors._reads import write_in_read
+from .._actors._renames import missed_rename
 from .._actors._state import Changes, State
 from .._actors._turn import Turn
 from .._errors import InvalidInput, MeshError
@@ -189,6 +190,12 @@ class TypedTurns:
         keys.clear()
         keys.update(data | {VERSION: self._version} | ({NOTES: notes} if notes else {}))
         self._load(instance.ctx, (), is_migrated=True)
+        fields = {key: keys._decoded(key) for key in keys if key not in RESERVED}
+        if problem := missed_rename(self._model, fields):
+            fix = "move the value to its field, or remove the key in `migrate`"
+            raise ValueError(
+                f"what {self._name}.migrate has returned for from_version={version!r} has {problem}; {fix}"
+            )
         return True
 
 

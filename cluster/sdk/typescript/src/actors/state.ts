@@ -9,6 +9,7 @@ import { Encoded } from "../worker/frames.ts";
 import { violations } from "../worker/json-schema.ts";
 import type { ActorDefinition } from "./definition.ts";
 import { checkSize } from "./limits.ts";
+import { missedRename } from "./renames.ts";
 import { RESERVED, type StateSchema } from "./state-schema.ts";
 import { mark, type Origin, originOf, restore } from "./unknown-keys.ts";
 import { guardUnlisted } from "./unlisted-keys.ts";
@@ -90,7 +91,8 @@ export class StoredState {
     const base = isOlder && !isEmpty ? await this.#migrated() : this.#stored;
     const isMigrated = base !== this.#stored;
     const view = this.#view ?? (await this.#viewOfStored(base, isMigrated));
-    if (!isEmpty && !isMigrated) this.#view = view;
+    if (isMigrated) await this.#checkRenames(base);
+    else if (!isEmpty) this.#view = view;
     const copy = () => (view.isPlain ? valuesOf(view.shown) : this.#read(view.entries).then(unshared));
     const state = marked(view.isPlain ? valuesOf(view.shown) : await copy(), view);
     const checkUnlisted = this.#hasUnlisted ? guardUnlisted(this.#schema.json, state, this.#what) : undefined;
@@ -121,6 +123,13 @@ export class StoredState {
     const what = `${this.#what} after \`migrate\``;
     checkJson(checkFields(result, what), what, CODE);
     return textsOf(result);
+  }
+
+  async #checkRenames(migrated: Entries): Promise<void> {
+    const problem = await missedRename(this.#schema, valuesOf(migrated));
+    if (!problem) return;
+    const source = `what \`migrate\` has returned for the version ${this.#version}`;
+    throw sdkError(CODE, `${source} has ${problem}; move the value to its field, or remove the key in \`migrate\``);
   }
 
   #read(entries: Entries, former = entries): Promise<Values> {
