@@ -34,6 +34,14 @@ CASES: dict[str, list[Any]] = {
     "failed_stream": [[1], ["charge"]],
     "doubtful_run": ["outcome_unknown", ["charge"]],
     "replaced_run": [1, ["mail"]],
+    # The arguments have a generated id, which is new in each try or the same.
+    "new_ask": ["outcome_unknown", ["a"]],
+    "new_call": ["outcome_unknown", ["a"]],
+    "new_run": ["outcome_unknown", ["a"]],
+    "new_refused": ["outcome_unknown", ["refused"]],
+    "new_read": [[3, 4], ["look"] * 4],
+    "same_ask": [[1, 2, 3], ["a", "a", "refused"]],
+    "same_call": [[1, 2, 3], ["a", "a", "refused"]],
 }
 # Tasks race for the results of these.
 RACING = {"once": ["a", "a"], "nested": ["a", "a", "refused", "a", "a"]}
@@ -119,6 +127,12 @@ class NextTries(RetryCase):
         agent_client.apply([self.node], "poll", json.dumps(document))
         for place in ("inside", "outside"):
             self.assertEqual(self.wait_run(self.start("poll", place))["output"], 2)
+
+    def test_a_retry_does_not_repeat_a_call_with_a_new_generated_id(self) -> None:
+        for case in ("new_ask", "new_call"):
+            run = self.wait_run(self.start("tried", {"way": "stopping", "case": case}), "failed")
+            self.wait_run(self.retry(run)["id"], "failed")
+            self.assertEqual(self.books(f"stopping-{case}"), ["a"])
 
     def test_a_retry_reads_again(self) -> None:
         run = self.wait_run(self.start("tried", {"way": "retries", "case": "read"}), "failed")

@@ -2,12 +2,14 @@
 
 import asyncio
 import contextlib
+import functools
+import uuid
 from collections import Counter
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
 
-from pydantic import BaseModel
+from pydantic import BaseModel, Field
 
 from meshnode import Actor, Context, Mesh, MeshError, Retry, method
 
@@ -31,6 +33,17 @@ class Wallet(BaseModel):
     debits: int = 0
 
 
+class Entry(BaseModel):
+    id: uuid.UUID = Field(default_factory=uuid.uuid4)
+    tag: str
+    item: str = "a"
+
+
+@functools.cache
+def entries_of(tag: str) -> list[Entry]:
+    return [Entry(tag=tag, item=item) for item in ("a", "a", "refused")]
+
+
 @mesh.actor("/accounts/{tag}")
 class Account(Actor[Wallet]):
     @method
@@ -39,6 +52,14 @@ class Account(Actor[Wallet]):
             raise MeshError("busy", "the account is busy")
         self.state.debits += 1
         return happen(tag, item)
+
+    @method
+    async def book(self, entry: Entry) -> int:
+        return await self.debit(entry.tag, entry.item)
+
+    @method(readonly=True)
+    async def find(self, entry: Entry) -> int:
+        return happen(entry.tag, "look")
 
     @method(readonly=True)
     async def look(self, tag: str) -> int:
@@ -61,6 +82,11 @@ async def mailer(tag: str, ctx: Context) -> int:
 @mesh.agent
 async def doubtful(tag: str, ctx: Context) -> None:
     await ctx.step("charge", lose_answer, tag, once=True)
+
+
+@mesh.agent
+async def booker(entry: Entry) -> int:
+    return happen(entry.tag, entry.item)
 
 
 def print_receipt(tag: str) -> None:
@@ -90,6 +116,27 @@ class Cases:
 
     async def read(self) -> Any:
         return [await self.ctx.call(self.account.look(self.tag)), await mesh.ask(self.account.look(self.tag))]
+
+    async def new_ask(self) -> Any:
+        return await mesh.ask(self.account.book(Entry(tag=self.tag)))
+
+    async def new_call(self) -> Any:
+        return await self.ctx.call(self.account.book(Entry(tag=self.tag)))
+
+    async def new_run(self) -> Any:
+        return await mesh.call(booker, Entry(tag=self.tag))
+
+    async def new_refused(self) -> Any:
+        await self.ctx.call(self.account.book(Entry(tag=self.tag, item="refused")))
+
+    async def new_read(self) -> Any:
+        return [await send(self.account.find(Entry(tag=self.tag))) for send in (self.ctx.call, mesh.ask)]
+
+    async def same_ask(self) -> Any:
+        return [await mesh.ask(self.account.book(entry)) for entry in entries_of(self.tag)]
+
+    async def same_call(self) -> Any:
+        return [await self.ctx.call(self.account.book(entry)) for entry in entries_of(self.tag)]
 
     async def once(self) -> Any:
         return await asyncio.gather(*(self.ctx.step("pay", happen, self.tag, "a", once=True) for _ in range(2)))
@@ -156,6 +203,8 @@ async def tried(job: dict[str, str], ctx: Context) -> Any:
         else:
             result = await ctx.with_options(retry=TRIES).step("outer", body)
     except MeshError as error:
+        if way == "stopping":
+            raise
         result = error.code
     return [result, effects[tag]]
 

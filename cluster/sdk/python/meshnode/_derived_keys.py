@@ -11,18 +11,44 @@ import contextlib
 import hashlib
 import heapq
 import os
+import re
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextvars import ContextVar
+from typing import Any
 
-from ._errors import MeshError
+from ._errors import Conflict, MeshError, OutcomeUnknown
+from ._values import _json
+from ._values._generated import without_generated
+from ._values._parts import fingerprint
 
 _REQUESTS_MAX = 100_000
 _FAILED_MAX = 1000
 _FAILED_KEY_LENGTH = 12
+_OTHER_BODY = re.compile("this idempotency key (was used at|belongs to) ")
 
 Origin = Callable[[], Sequence[str]]
 """Gives the texts that name a step or a turn. Most of them send nothing, so it is called on demand."""
+
+
+class GeneratedBody(bytes):
+    """A body with generated fields, which the next try would generate anew."""
+
+    stable: bytes
+    """The body without them."""
+
+
+def marking_generated(body: bytes, value: Any, member: str | None = None) -> bytes:
+    """The body is the JSON of `value`, or has that as a member."""
+    if fingerprint(value) is not None:
+        return body
+    whole = _json.decode(body)
+    data = whole if member is None else whole[member]
+    if (stable := without_generated(value, data)) is data:
+        return body
+    marked = GeneratedBody(body)
+    marked.stable = _json.encode(stable if member is None else whole | {member: stable})
+    return marked
 
 
 class SentRequests:
@@ -69,7 +95,7 @@ class DerivedKeys:
                 return heapq.heappop(returned)
             if (number := self._counts.get(request, 0)) == 0 and len(self._counts) >= _REQUESTS_MAX:
                 return None
-            while self._passed and self.key(request, number)[:_FAILED_KEY_LENGTH] in self._passed:
+            while self._passed and self.was_listed(self.key(request, number)):
                 number += 1
             self._counts[request] = number + 1
             if self.sent is not None:
@@ -79,6 +105,10 @@ class DerivedKeys:
     def give_back(self, request: str, number: int) -> None:
         with self._lock:
             heapq.heappush(self._returned.setdefault(request, []), number)
+
+    def was_listed(self, key: str) -> bool:
+        """Whether an earlier try has listed the key."""
+        return key[:_FAILED_KEY_LENGTH] in self._passed
 
     def key(self, request: str, number: int) -> str:
         return digest(*self._origin(), request, str(number))
@@ -122,13 +152,16 @@ def key_for(
     if given not in (None, "") or not durable or keys is None or not keys.is_open:
         yield given
         return
-    request = digest(path, delay, body)
+    request = _request(path, delay, body)
     if (number := keys.take(request)) is None:
         yield given
         return
     try:
         yield keys.key(request, number)
     except MeshError as error:
+        if isinstance(body, GeneratedBody) and isinstance(error, Conflict) and _OTHER_BODY.search(error.message):
+            keys.give_back(request, number)
+            raise _regenerated(f"the request to {path}") from None
         # If the code asks again under a new key, a replay could be accepted under this one, and repeat the effect.
         if error._accepted == "no":
             keys.give_back(request, number)
@@ -137,13 +170,50 @@ def key_for(
         raise
 
 
+@contextlib.contextmanager
+def sending_once(what: str, body: bytes) -> Iterator[None]:
+    """Surrounds a context's call of an actor, which a node recognizes in a step's next try only by equal arguments.
+
+    Its marks reach that try among the failed keys: one for its number, and one for its generated values.
+    """
+    keys = current_keys.get()
+    if not isinstance(body, GeneratedBody) or keys is None or keys.sent is None or not keys.is_open:
+        yield
+        return
+    if (number := keys.take(request := digest(what, body.stable))) is None:
+        yield
+        return
+    place, values = keys.key(f"sent {request}", number), keys.key(f"sent {digest(what, body)}", 0)
+    if keys.was_listed(place) and not keys.was_listed(values):
+        keys.give_back(request, number)
+        raise _regenerated(what)
+    # Half of the list stays free for the requests that fail.
+    for mark in (values, place) if len(keys.sent.failed) < _FAILED_MAX // 2 else ():
+        keys.sent.note_failure(mark)
+    try:
+        yield
+    except MeshError as error:
+        if error.code != "outcome_unknown" and error.details.get("outcome") != "unknown":
+            keys.give_back(request, number)
+            with contextlib.suppress(ValueError):
+                keys.sent.failed.remove(place[:_FAILED_KEY_LENGTH])
+        raise
+
+
+def _regenerated(what: str) -> OutcomeUnknown:
+    """The earlier answer would be wrong if the code uses the new values, or means a second effect."""
+    problem = f"an earlier try has sent {what} with other generated defaults, such as an id or a time"
+    fix = "create the value in an earlier step, or set those fields to the same values in each try"
+    return OutcomeUnknown(message=f"{problem}, so it is not sent again", hint=fix)
+
+
 def on_failure(key: str | None, path: str, body: bytes, delay: str = "") -> Callable[[str], None]:
     """Returns a function to call if the request fails. It takes the id of the run to continue, or an empty text."""
     keys = current_keys.get()
 
     def note(run: str) -> None:
         if key and keys:
-            keys.note_failure(digest(path, delay, body), key, is_continued=bool(run))
+            keys.note_failure(_request(path, delay, body), key, is_continued=bool(run))
         # The step that waits for a run need not be the one that has started it.
         if run and (waiting := current_keys.get()) and waiting.sent:
             waiting.sent.has_any = True
@@ -156,6 +226,10 @@ def has_failed_earlier(run: str | None = None) -> bool:
     """Whether an earlier try of the current step has met the failure of this run, or without one, of any request."""
     passed = keys._passed if (keys := current_keys.get()) else frozenset()
     return bool(passed) if run is None else _mark(run) in passed
+
+
+def _request(path: str, delay: str, body: bytes) -> str:
+    return digest(path, delay, body.stable if isinstance(body, GeneratedBody) else body)
 
 
 def _mark(run: str) -> str:

@@ -192,7 +192,7 @@ class StepTimeout(CodedError, code="step_timeout"):
 
 
 class OutcomeUnknown(CodedError, code="outcome_unknown"):
-    """A step marked `once` was interrupted, and may or may not have had its effect."""
+    """A step marked `once` was interrupted, or a step's next try would repeat an effect with other values."""
 
 
 class InputRequired(CodedError, code="input_required"):

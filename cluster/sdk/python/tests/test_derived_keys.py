@@ -5,11 +5,13 @@ import contextlib
 import os
 import random
 import threading
+import uuid
 from collections import Counter
 from collections.abc import Callable
 from typing import Any
 
 import pytest
+from pydantic import BaseModel, Field
 
 from meshnode import (
     AgentMesh,
@@ -23,7 +25,7 @@ from meshnode import (
     SyncClient,
     _derived_keys,
 )
-from meshnode._derived_keys import DerivedKeys, deriving, key_for
+from meshnode._derived_keys import DerivedKeys, deriving, key_for, marking_generated
 from meshnode.testing import FakeNode, crash_at_every_step
 
 
@@ -61,6 +63,24 @@ def test_the_keys_are_those_of_the_worker_protocol() -> None:
         assert [key_of(), key_of()] == ["ba45e210b0f5eddd717be287c8fcedb1", "e31f1a1420c7fb2db42d8a30d7eed636"]
     with deriving(lambda: ("turn", "/a/b", "m1", "0")):
         assert key_of() == "5d2b86b76598df5a624b2d5b4b6eff6e"
+
+
+def test_only_generated_fields_are_left_out_of_a_key() -> None:
+    class Entry(BaseModel):
+        id: uuid.UUID = Field(default_factory=uuid.uuid4, serialization_alias="ID")
+        kind: str = Field(default_factory=lambda: "fee")
+        tags: list[str] = Field(default_factory=list)
+
+    def key(body: bytes) -> str | None:
+        with deriving(lambda: ("step",)), key_for(None, "/a", body) as derived:
+            return derived
+
+    def body_of(entry: Entry) -> bytes:
+        return f"[{entry.model_dump_json(by_alias=True)}]".encode()
+
+    drawn, given = Entry(), Entry(id=uuid.UUID(int=1))
+    assert key(marking_generated(body_of(drawn), [drawn])) == key(b'[{"kind":"fee","tags":[]}]')
+    assert key(marking_generated(body_of(given), [given])) == key(body_of(given))
 
 
 def test_only_a_limited_number_of_different_requests_get_keys(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar, overload
 
 from pydantic import TypeAdapter
 
+from .._derived_keys import GeneratedBody, marking_generated
 from .._errors import InvalidInput, InvalidOutput
 from .._values import _json
 from .._values._losses import Loss
@@ -57,8 +58,11 @@ class ActorCall(Generic[Reply]):
         self.path = path
         """The actor's path."""
         self.method = method
-        self.args: dict[str, Any] = _json.decode(_json.encode_input(dict(args or {}), f"the call of {method}"))
+        body = marking_generated(_json.encode_input(dict(args or {}), f"the call of {method}"), dict(args or {}))
+        self.args: dict[str, Any] = _json.decode(body)
         """The arguments by name, as JSON data."""
+        self._generated = body if isinstance(body, GeneratedBody) else None
+        """The arguments as JSON, if they have generated fields and the method may have an effect."""
         self._note: Note = note_of(dict(args or {}))
         self._loss: Loss | None = None
         """What the arguments would lose. A run refuses them only if its journal does not have the call."""

@@ -187,6 +187,8 @@ class BoundMethod:
         call: ActorCall[Any] = ActorCall(self.path, self.signature.name, args, returns=self.signature.returns)
         call._is_internal, call._is_used = not self.signature.is_marked, True
         call._is_readonly = self.signature.is_readonly
+        if self.signature.is_readonly:
+            call._generated = None
         # A wrong argument raises at the caller's own line.
         call._loss = self.signature.loss_in(args, self.signature.convert(call.args, call._note))
         if (run := current_run.get()) is None or not run.is_replayable:

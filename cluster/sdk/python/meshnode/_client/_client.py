@@ -13,7 +13,7 @@ from urllib.parse import quote
 
 from .. import _tracing
 from .._actors._calls import ActorCall, refuse_in_method, take_message
-from .._derived_keys import has_failed_earlier, key_for, on_failure
+from .._derived_keys import has_failed_earlier, key_for, marking_generated, on_failure
 from .._errors import Conflict, InvalidInput, InvalidOutput, InvocationMismatch, MeshError, MeshTimeout
 from .._network._address import find_nodes
 from .._network._http import Deadline, GaveUp, Response, ServerEvent, Transport, segment
@@ -355,6 +355,7 @@ class Client(Schedules, Sessions, Documents):
         noted = noted_context(payload, data, options.get("context")) if takes_note else {}
         if files:
             body = await asyncio.to_thread(with_files, body, files)
+        body = marking_generated(body, payload, "input")
         return f"/v1/agents/{segment(name)}/run", _json.encode(_json.decode(body) | noted) if noted else body, body
 
     async def _start(
@@ -455,9 +456,10 @@ class Client(Schedules, Sessions, Documents):
     ) -> Any:
         name, query, noted = "ask" if verb == "call" else "tell", "", {}
         is_effect = verb != "call" or not (isinstance(path, ActorCall) and path._is_readonly)
+        generated = None
         if not isinstance(path, str):
             call = take_message(path, message, f"mesh.{name}")
-            noted = call._body(is_reply_typed=is_typed)
+            noted, generated = call._body(is_reply_typed=is_typed), call._generated
             path, message, query = call.path, call.args, f"?method={call.method}"
         refuse_in_method()
         _check_delivery(delivery, given)  # Reports a mistake also without a node.
@@ -465,7 +467,7 @@ class Client(Schedules, Sessions, Documents):
             raise ValueError(f"the path of an actor starts with '/'; {path!r} does not")
         await self._ready()
         route = f"/v1/{verb}{quote(path, safe='/%')}{query}"
-        body = _json.encode_input(message, f"the message to {path}")
+        body = generated or marking_generated(_json.encode_input(message, f"the message to {path}"), message)
         exact = (route.removesuffix(query), _json.encode(noted)) if "exact" in noted else (route, body)
 
         async def send() -> Any:

@@ -11,7 +11,7 @@ from typing import Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from .._derived_keys import has_failed_earlier, key_for
+from .._derived_keys import has_failed_earlier, key_for, marking_generated
 from .._errors import ChunkSequenceError, Conflict, InputRequired, InvalidOutput, NotFound, RunCanceled, from_wire
 from .._network._http import Deadline, ServerEvent, Transport, segment
 from .._recording import is_recording, recorded
@@ -226,7 +226,7 @@ class Run:
         """Sends a signal, which is kept until the run calls `ctx.receive(name)`. Raises `Conflict` if it has ended."""
         if not isinstance(name, str) or not name:
             raise TypeError('a signal has a name: await run.signal("paid", payment)')
-        body = _json.encode_input({"input": input}, f"the signal '{name}'")
+        body = marking_generated(_json.encode_input({"input": input}, f"the signal '{name}'"), input, "input")
         route = f"/signals/{segment(name)}"
 
         async def send() -> None:

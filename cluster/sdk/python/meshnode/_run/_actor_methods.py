@@ -9,6 +9,7 @@ from typing import Any
 from .._actors._calls import ActorCall, read_reply, take_message
 from .._actors._limits import check_path
 from .._actors._methods import BoundMethod
+from .._derived_keys import marking_generated, sending_once
 from .._values import _json
 from .._values._durations import SLEEP_MS_MAX, Seconds, milliseconds
 from ._current_run import CurrentRun, timeout_field
@@ -26,7 +27,7 @@ class ActorMethods(CurrentRun):
             if milliseconds(delay) > SLEEP_MS_MAX:
                 raise ValueError(f"a delay lasts at most 365 days, not {delay!r}")
             fields["delay_ms"] = milliseconds(delay)
-        return self._watch("tell", self._post(actor, fields, lambda _: None))
+        return self._watch("tell", self._post(actor, message, fields, lambda _: None))
 
     def _call_actor(
         self, actor: Any, message: Any = None, *, timeout: Seconds | None = None, returns: Any = None, **others: Any
@@ -35,23 +36,27 @@ class ActorMethods(CurrentRun):
         for name in (name for name, value in others.items() if value is not None):
             raise TypeError(f"ctx.call takes `{name}` only for an agent, and {fields['path']} is an actor")
         if isinstance(actor, ActorCall) and returns is None:
-            return self._watch("call", self._post(actor, fields | actor._exact(is_reply_typed=True), actor._reply))
+            fields |= actor._exact(is_reply_typed=True)
+            return self._watch("call", self._post(actor, message, fields, actor._reply))
         adapter, what = _json.adapter_for(returns or Any), f"the reply of {fields['path']}"
         convert = functools.partial(read_reply, adapter=adapter, what=what)
-        return self._watch("call", self._post(actor, fields, convert))
+        return self._watch("call", self._post(actor, message, fields, convert))
 
-    def _post(self, actor: object, fields: dict[str, Any], convert: Callable[[Any], Any]) -> Pending[Any]:
+    def _post(self, actor: object, message: Any, fields: dict[str, Any], convert: Callable[[Any], Any]) -> Pending[Any]:
         scope = self._scope()
         key, steps = scope.key(fields["name"]), scope.steps()
-        if not isinstance(actor, ActorCall) or actor._loss is None:
-            return self._wait("actor", key, fields, convert, steps)
+        if isinstance(actor, ActorCall):
+            body = actor._generated or b""
+        else:
+            body = marking_generated(_json.encode(fields["args"]), message)
 
-        async def unless_new() -> Any:
-            if not await self._execution.has_begun(key):
+        async def post() -> Any:
+            if isinstance(actor, ActorCall) and actor._loss is not None and not await self._execution.has_begun(key):
                 actor._refuse_loss()
-            return await self._wait("actor", key, fields, convert, steps)
+            with sending_once(f"{fields.get('method', 'a message')} to {fields['path']}", body):
+                return await self._wait("actor", key, fields, convert, steps)
 
-        return unless_new()
+        return post()
 
 
 def is_actor(target: object) -> bool:
