@@ -2,7 +2,7 @@
 
 import asyncio
 import os
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from pathlib import Path
 
 import pytest
@@ -74,3 +74,60 @@ async def test_a_write_merges_or_conflicts_also_after_a_replay(
     assert ends == statuses
     assert len(executions) > len(runs)
     assert node.files["writer", None] == {"file": after.format(before).encode()}
+
+
+def read() -> str:
+    return FILE.read_text() if FILE.exists() else ""
+
+
+async def in_step(ctx: Context) -> str:
+    return await ctx.step("read", read)
+
+
+async def in_inner_step(ctx: Context) -> str:
+    async def outer() -> str:
+        return await in_step(ctx)
+
+    return await ctx.step("outer", outer)
+
+
+async def before_step(ctx: Context) -> str:
+    seen = [read()]
+    return await ctx.step("use", lambda: seen[0])
+
+
+async def by_listing(ctx: Context) -> str:
+    return await ctx.step("list", lambda: read() if os.listdir("/state") else "")
+
+
+@pytest.mark.parametrize("before", ["", "0"])
+@pytest.mark.parametrize("is_changed", [True, False])
+@pytest.mark.parametrize("look", [in_step, in_inner_step, before_step, by_listing])
+async def test_a_replay_knows_what_the_run_has_read(
+    mesh: AgentMesh, look: Callable[[Context], Awaitable[str]], is_changed: bool, before: str
+) -> None:
+    executions: list[str] = []
+
+    @mesh.agent
+    async def writer(text: str, ctx: Context) -> None:
+        executions.append(text)
+        seen = await look(ctx)
+        if text == "a":
+            await ctx.ask("Go on?")
+        FILE.write_text(seen + text)
+
+    async with FakeNode(mesh, park_after=0) as node:
+        node.files["writer", None].update({"file": before.encode()} if before else {})
+        late = await mesh.start("writer", "a")
+        await late.wait()
+        await node.settle()
+        if is_changed:
+            await mesh.call("writer", "b")
+        await late.resume("yes")
+        if is_changed:
+            with pytest.raises(MeshError, match="another run has changed /state/file"):
+                await late.result()
+        else:
+            await late.result()
+    assert executions.count("a") > 1
+    assert node.files["writer", None] == {"file": (before + ("b" if is_changed else "a")).encode()}

@@ -305,7 +305,8 @@ async def _execute(
 
 
 async def _record(execution: Execution, step: ActiveStep, changes: StepChanges, outcome: dict[str, Any]) -> None:
-    files = execution.files.step_fields(step.changed_files)
+    around = (current_view.get(None) or View(execution.files)).steps
+    files = execution.files.step_fields(step.changed_files, around)
     fields = changes.end_fields({**outcome, **step.shown, **step.usage.fields()})
     if step.is_keyed:
         fields["keyed"] = True
@@ -318,7 +319,7 @@ async def _record(execution: Execution, step: ActiveStep, changes: StepChanges, 
     except asyncio.CancelledError as cancel:
         await cancel_step(execution, step.key, changes, cancel, has_ended=True)
         raise
-    execution.files.note_recorded(step.changed_files)
+    execution.files.note_recorded(step.changed_files, files, around)
     if answer.get("error"):
         raise execution.failed(step.key, _exceptions.rebuild(answer["error"]))
 

@@ -19,7 +19,8 @@ from .. import _threads
 from .._derived_keys import digest
 from .._errors import MeshError, NotFound
 from .._network._http import Response, Transport, segment
-from ._tree import File, OpenFile, Steps, Tree, ancestors, check_name, failure, only_appends
+from ._bases import Bases
+from ._tree import File, OpenFile, Steps, Tree, ancestors, check_name, failure, only_appends, parent
 
 #: Tells the node that the worker follows `workspace` in a `run` frame, and takes the list of applied writes.
 FEATURE = "workspace"
@@ -29,6 +30,8 @@ _PAGE_ENTRIES = 50_000
 _MORE_ROOM = '; AgentMesh(state="shared") has room for more'
 #: Among a step's writes, this is no file. It tells a replay what the chats inside the step gave to the workspace.
 _WORKSPACE = "/"
+#: With this order, that entry has the run's `Bases` instead. The SDK of 0.7.0 passes over it as outdated.
+_BASES_ORDER = -1
 
 
 @dataclass(frozen=True)
@@ -100,22 +103,27 @@ class _Table(dict[str, File]):
         if not self.directories.get(path):
             self._index(path)
             self.directories.pop(path, None)
-            parent = _parent(path)
-            self.directories[parent].remove(path[len(parent) :])
+            directory = parent(path)
+            self.directories[directory].remove(path[len(directory) :])
 
     def _index(self, path: str) -> None:
         if path.endswith("/"):
             self.directories.setdefault(path, set())
         while path:
-            parent = _parent(path)
-            if (name := path[len(parent) :]) in (names := self.directories.setdefault(parent, set())):
+            directory = parent(path)
+            if (name := path[len(directory) :]) in (names := self.directories.setdefault(directory, set())):
                 return
             names.add(name)
-            path = parent
+            path = directory
 
 
-def _parent(path: str) -> str:
-    return path[: path.rfind("/", 0, -1) + 1]
+def _mark(content: object) -> dict[str, str]:
+    return {"data": base64.b64encode(json.dumps(content).encode()).decode()}
+
+
+def _bases_in(writes: Mapping[str, Mapping[str, Any]]) -> dict[str, str]:
+    mark = writes.get(_WORKSPACE, {})
+    return dict(json.loads(base64.b64decode(mark["data"]))) if mark.get("order") == _BASES_ORDER else {}
 
 
 class Files(Tree):
@@ -135,8 +143,7 @@ class Files(Tree):
         self._changed: dict[str, Steps] = {}
         """The writes that the node has not applied, each with the steps around it that are not recorded yet."""
         self._orders: dict[str, int] = {}
-        self._bases: dict[str, str] = {}
-        """The digest of each stored file that was read, or "" if it was missing. A write replaces only that content."""
+        self._bases = Bases()
         self._kept: dict[str, int | None] = {}
         """For each changed file, its size before the run's appends, or None if the run has done more than append."""
         self._step: str | None = None
@@ -210,11 +217,14 @@ class Files(Tree):
 
     def _note_read(self, path: str, data: bytearray | None) -> None:
         if self._may_overlap and path not in self._changed and path not in self._bases:
-            self._bases[path] = "" if data is None else digest(bytes(data))
+            self._bases.note(path, "" if data is None else digest(bytes(data)))
 
     def children(self, path: str) -> dict[str, File | None]:
         prefix = path + "/" if path else ""
-        names = (name.rstrip("/") for name in self.table.directories.get(prefix, ()))
+        names = [name.rstrip("/") for name in self.table.directories.get(prefix, ())]
+        if self._may_overlap:
+            own = (each[len(prefix) :].rstrip("/") for each in self._changed if parent(each) == prefix)
+            self._bases.note_listing(prefix, {*names, *own})
         return {name: self.table.get(prefix + name) for name in names}
 
     def open(self, path: str, mode: str, steps: Steps) -> OpenFile:
@@ -302,8 +312,10 @@ class Files(Tree):
         for changed in steps:
             changed.add(path)
 
-    def note_recorded(self, step: set[str]) -> None:
+    def note_recorded(self, step: set[str], fields: Mapping[str, Any], around: Steps) -> None:
+        """The node has the step's `step_fields`."""
         with self.lock:
+            self._bases.note_recorded(_bases_in(fields.get("files", {})), around)
             for path in step & self._changed.keys():
                 self._changed[path] = tuple(each for each in self._changed[path] if each is not step)
 
@@ -333,21 +345,18 @@ class Files(Tree):
                 file.data[:] = self.read(name)
                 self.table[name].data = file.data
 
-    def step_fields(self, changed: set[str]) -> dict[str, Any]:
+    def step_fields(self, changed: set[str], around: Steps) -> dict[str, Any]:
         """For the `end` frame of a step."""
-        if not changed:
-            return {}
         with self.lock:
             writes = {path: self._write(path) for path in changed if path in self._changed}
             if applied := sorted(changed - writes.keys()):
-                writes[_WORKSPACE] = {"data": base64.b64encode(json.dumps([self._step, applied]).encode()).decode()}
+                writes[_WORKSPACE] = _mark([self._step, applied])
             for path in writes:
                 self._orders[path] = self._orders.get(path, 0) + 1
-            return {
-                "files": {
-                    path: {**write, **self._basis(path), "order": self._orders[path]} for path, write in writes.items()
-                }
-            }
+            files = {path: {**each, **self._basis(path), "order": self._orders[path]} for path, each in writes.items()}
+            if bases := self._bases.unrecorded(around):
+                files[_WORKSPACE] = {**_mark(bases), "order": _BASES_ORDER}
+            return {"files": files} if files else {}
 
     def finish_fields(self) -> dict[str, Any]:
         if not self._changed:
@@ -358,6 +367,7 @@ class Files(Tree):
     def replay(self, writes: Mapping[str, Mapping[str, Any]], view: View) -> None:
         """Applies what a recorded step wrote, except where a step that ended after it was replayed first."""
         with self.lock:
+            self._bases.note_recorded(_bases_in(writes), view.steps)
             if (mark := writes.get(_WORKSPACE)) and mark["order"] >= self._orders.get(_WORKSPACE, 0):
                 self._orders[_WORKSPACE] = mark["order"]
                 key, applied = json.loads(base64.b64decode(mark["data"]))
@@ -370,9 +380,8 @@ class Files(Tree):
                 if write["order"] < self._orders.get(path, 0):
                     continue
                 self._orders[path] = write["order"]
-                self._bases.pop(path, None)
                 if "base" in write:
-                    self._bases[path] = write["base"]
+                    self._bases.note(path, write["base"])
                 if write.get("data") is None:
                     self._drop(path, view.steps)
                     continue
@@ -390,7 +399,7 @@ class Files(Tree):
 
     def _basis(self, path: str) -> dict[str, str | int]:
         """What the node needs to merge the write with those of overlapping runs, or to refuse it."""
-        basis: dict[str, str | int] = {"base": self._bases[path]} if path in self._bases else {}
+        basis: dict[str, str | int] = {} if (base := self._bases.of(path)) is None else {"base": base}
         file = None if self._table is None else self._table.get(path)
         if self._may_overlap and file is not None and (kept := self._kept.get(path)) is not None:
             basis["appended"] = len(file.data or b"") - kept

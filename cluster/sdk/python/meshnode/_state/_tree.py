@@ -75,6 +75,10 @@ def only_appends(mode: str) -> bool:
     return "a" in mode and "+" not in mode
 
 
+def parent(path: str) -> str:
+    return path[: path.rfind("/", 0, -1) + 1]
+
+
 def ancestors(path: str) -> list[str]:
     return [path[:end] for end, letter in enumerate(path) if letter == "/"]
 
