@@ -5,7 +5,7 @@ import operator
 from typing import Annotated, TypedDict
 
 from langgraph.graph import START, StateGraph
-from langgraph.types import interrupt
+from langgraph.types import RetryPolicy, interrupt
 
 from agent_support import AgentCase
 from sdk_support import with_mesh
@@ -65,6 +65,40 @@ class GraphRetries(AgentCase):
             effects.remove("pay")
             self.assertEqual(await (await run.retry(from_step="ship")).result(), ["pay", "pay", "pack", "ship"])
             self.assertEqual(effects[-4:], ["pay", "pack", "ship", "bill"])
+
+    @with_mesh
+    async def test_a_retry_policy_does_not_pay_again(self, mesh):
+        saver, effects = self.saver(mesh), []
+
+        def effect(name, failures=0):
+            effects.append(name)
+            if effects.count(name) <= failures:
+                raise OSError(name)
+            return name
+
+        @mesh.actor("/till/{key}")
+        class Till:
+            async def on_receive(self, message: str) -> str:
+                return effect(message)
+
+        @mesh.agent
+        async def purchase(ctx: Context) -> list[str]:
+            async def work(_):
+                log = [await ctx.step("pay", lambda: effect("pay"), once=True), await ctx.call("/till/a", "call")]
+                log.append(await mesh.ask("/till/a", "request"))
+                return {"log": [*log, await ctx.step("ship", lambda: effect("ship", 4))]}
+
+            policy = RetryPolicy(initial_interval=0, jitter=False, retry_on=OSError)
+            builder = StateGraph(Log).add_node(work, retry_policy=policy).add_edge(START, "work")
+            return (await builder.compile(checkpointer=saver).ainvoke({"log": []}))["log"]
+
+        async with mesh:
+            run = await mesh.start(purchase)
+            with self.assertRaisesRegex(MeshError, "ship"):
+                await run.result()
+            self.assertEqual(effects, ["pay", "call", "request"] + ["ship"] * 3)
+            self.assertEqual(await (await run.retry()).result(), ["pay", "call", "request", "ship"])
+            self.assertEqual(effects, ["pay", "call", "request"] + ["ship"] * 5)
 
     @with_mesh
     async def test_invoke_on_the_event_loop_cannot_ask(self, mesh):

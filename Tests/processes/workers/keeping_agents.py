@@ -16,6 +16,16 @@ def change(path: Path, text: str, appends: bool) -> None:
 
 
 @mesh.agent
+async def editor(text: str, ctx: Context) -> str:
+    path = Path("/state/draft")
+    seen = await ctx.step("read", lambda: path.read_text() if path.exists() else "")
+    if text == "late":
+        await ctx.ask("Go on?")
+    path.write_text(seen + text)
+    return seen + text
+
+
+@mesh.agent
 async def keeper(request: dict[str, str | bool], ctx: Context) -> str:
     path = Path("/state", str(request["file"]))
     if "text" in request:

@@ -67,6 +67,19 @@ class KeptFiles(Working, AccessCase):
             self.assertIn("/state/list", error["message"])
             self.assertEqual(self.ask("keeper", {"file": "list"})["output"], expected)
 
+    def test_a_retry_conflicts_again_until_it_repeats_the_read(self) -> None:
+        run = self.start("editor", "late")
+        wait_until("the run asks", lambda: self.get(f"/v1/runs/{run}")["status"] == "input_required")
+        self.ask("editor", "early")
+        self.resume(run)
+        self.assertEqual(self.wait_run(run, "failed")["error"]["code"], "conflict")
+        retry = self.request("POST", f"/v1/runs/{run}/retry", {}, status=202)["id"]
+        self.assertEqual(self.wait_run(retry, "failed")["error"]["code"], "conflict")
+        fork = self.request("POST", f"/v1/runs/{run}/retry", {"from": "read#0"}, status=202)["id"]
+        wait_until("the run asks", lambda: self.get(f"/v1/runs/{fork}")["status"] == "input_required")
+        self.resume(fork)
+        self.assertEqual(self.wait_run(fork)["output"], "earlylate")
+
     def test_each_owner_has_its_own_files(self) -> None:
         ann, bob = self.key(), self.key()
         self.ask("keeper", {"file": "note", "text": "admin"})

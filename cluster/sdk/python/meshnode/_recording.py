@@ -23,6 +23,9 @@ class Recorder(Protocol):
     def is_recording(self) -> bool: ...
     async def record(self, call: ClientCall) -> Any: ...
 
+    def on_failure(self, name: str, target: str, content: bytes) -> Callable[[], None]:
+        """Returns a function that makes a graph node's next try send the latest such call with a new key."""
+
 
 current_recorder: ContextVar[Recorder | None] = ContextVar("meshnode_recorder", default=None)
 

@@ -17,7 +17,7 @@ from .._derived_keys import has_failed_earlier, key_for, marking_generated, on_f
 from .._errors import Conflict, InvalidInput, InvalidOutput, InvocationMismatch, MeshError, MeshTimeout
 from .._network._address import find_nodes
 from .._network._http import Deadline, GaveUp, Response, ServerEvent, Transport, segment
-from .._recording import is_recording, recorded
+from .._recording import current_recorder, is_recording, recorded
 from .._values import _json
 from .._values._contract import AgentContract, CatalogEntry
 from .._values._durations import Seconds, milliseconds
@@ -382,7 +382,10 @@ class Client(Schedules, Sessions, Documents):
             return await self.get_run(id)._last_try() if has_failed_earlier() else id
 
         run = Run(self._transport, await recorded("start", *plain, send), output_type(agent))
-        run._on_failure = note_failure
+        run._on_failure = note = note_failure
+        if note and (recorder := current_recorder.get()) is not None and recorder.is_recording:
+            start_anew = recorder.on_failure("start", *plain)
+            run._on_failure = lambda failed: note(failed) if failed else start_anew()
         return run
 
     async def _post_start(

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import dataclasses
 import functools
 import inspect
 import re
@@ -31,6 +32,7 @@ from ._calls import GraphCall
 from ._notes import GraphNotes
 from ._questions import Answers, check_interrupts, limit_interrupts
 from ._steps import Managed, managed_scope
+from ._tries import TriedNode
 from ._undo import Route
 from ._usage import Meter, current_meter
 
@@ -55,7 +57,9 @@ def install(saver: type) -> None:
     for each in (run, arun):
         if list(inspect.signature(each).parameters)[:1] != ["task"]:
             raise TypeError(f"{each.__name__} does not take a task")
-    if missing := {"id", "name", "path", "config", "writes"} - set(PregelExecutableTask.__dataclass_fields__):
+    if missing := {"id", "name", "path", "config", "writes", "proc", "retry_policy"} - set(
+        PregelExecutableTask.__dataclass_fields__
+    ):
         raise TypeError(f"a task lacks {sorted(missing)}")
     check_interrupts()
 
@@ -77,7 +81,7 @@ def install(saver: type) -> None:
     def run_task(task: Any, *arguments: Any, **options: Any) -> Any:
         with _scope_of(task) as asking:
             try:
-                return run(task, *arguments, **options)
+                return run(_with_tries(task, *arguments, **options), *arguments, **options)
             except GraphInterrupt as interrupt:
                 if asking is not None:
                     block(asking.execution.loop, functools.partial(asking.note, interrupt))
@@ -89,7 +93,7 @@ def install(saver: type) -> None:
     async def arun_managed(task: Any, *arguments: Any, **options: Any) -> Any:
         with _scope_of(task) as asking:
             try:
-                return await arun(task, *arguments, **options)
+                return await arun(_with_tries(task, *arguments, **options), *arguments, **options)
             except GraphInterrupt as interrupt:
                 if asking is not None:
                     await on_loop(asking.execution.loop, functools.partial(asking.note, interrupt))
@@ -216,6 +220,14 @@ async def _is_new(context: Context, prefix: str) -> bool:
     return is_new
 
 
+def _with_tries(task: Any, retry_policy: Any = None, *_: Any, **__: Any) -> Any:
+    """Call it in the task's scope. `retry_policy` is that of the whole graph."""
+    context, scope = current_context.get(), current_scope.get()
+    if not (task.retry_policy or retry_policy) or managed_scope.get() is None or context is None or scope is None:
+        return task
+    return dataclasses.replace(task, proc=TriedNode(task.proc, context._execution, scope))
+
+
 class _Asking(NamedTuple):
     """A node whose interrupts become questions."""
 
@@ -245,7 +257,7 @@ def _scope_of(task: Any) -> Iterator[_Asking | None]:
     place = _json.digest((managed.node, namespace, task.path), {})[:8]
     name = f"{escaped(task.name[:40])}.{metadata.get('langgraph_step')}.{place}"
     own, tasks = managed.call.below(managed.call.prefix + name), (*managed.tasks, task.id)
-    asking = record_route = None
+    asking = record_route = own.tries = None
     if (notes := managed.notes) is not None:
         given = task.config["configurable"]
         route = Route(thread=str(given.get("thread_id")), checkpoints=dict(given["checkpoint_map"]), tasks=list(tasks))

@@ -74,7 +74,13 @@ class ClientCalls:
             return await call.send()
         request = digest(call.name, call.target, call.content)[:16]
         stem = f"{CLIENT}{call.name}.{request}.{digest(call.name, call.target, scope.prefix, str(scope.taken))[:12]}"
-        key = f"{stem}#{scope.count(stem)}"
+        key, first = f"{stem}#{scope.count(stem)}", None
+        # The wait for a run is tried again too, since its further try continues a run that has failed.
+        is_kept = call.is_effect or call.name == "result"
+        if scope.tries is not None and is_kept and execution.frame.get("keeps_answers"):
+            # A further try of the earlier step sends the request with the same idempotency key.
+            if (earlier := scope.tries.first_key(request, key)) != key:
+                key, first = f"{earlier}~{scope.tries.number}", earlier
         if loop is not execution.loop and await self._is_loop_blocked():
             if not self._is_past() and not _is_bare_thread.get():
                 raise RuntimeError(
@@ -83,9 +89,14 @@ class ClientCalls:
                 )
             return await self._send_unrecorded(key, call.send)
         with setting(current_scope, None), setting(current_observer, None):
-            taking = on_loop(execution.loop, lambda: self._take(key, call, lambda: on_loop(loop, call.send)))
+            taking = on_loop(execution.loop, lambda: self._take(key, first, call, lambda: on_loop(loop, call.send)))
             task = contextvars.copy_context().run(loop.create_task, taking)
         return await task
+
+    def on_failure(self, name: str, target: str, content: bytes) -> Callable[[], None]:
+        if (scope := _scope()) is None or scope.tries is None:
+            return lambda: None
+        return scope.tries.on_failure(digest(name, target, content)[:16])
 
     async def _is_loop_blocked(self) -> bool:
         """An `async def` agent may wait for a `SyncClient`, or for a thread."""
@@ -95,7 +106,7 @@ class ClientCalls:
         seconds = _BARE_BLOCKED_SECONDS if _is_bare_thread.get() else _BLOCKED_SECONDS
         return not (await asyncio.wait([asyncio.wrap_future(answer)], timeout=seconds))[0]
 
-    async def _take(self, own: str, call: ClientCall, send: Callable[[], Awaitable[Any]]) -> Any:
+    async def _take(self, own: str, first: str | None, call: ClientCall, send: Callable[[], Awaitable[Any]]) -> Any:
         execution = self._execution
         key = self._taken[own] = self._taken.get(own) or self._claim(own)
         frame = execution.frame
@@ -113,6 +124,8 @@ class ClientCalls:
             return await asyncio.shield(sending)
 
         fields = {"kind": "step", "name": f"mesh.{call.name}", "digest": _parts(key)[0], "eager": call.is_effect}
+        if first is not None and key == own:
+            fields["of"] = self._taken.get(first, first).partition("~")[0]
         scope = Scope(execution.handler.package, execution.timeouts)
         step = asyncio.create_task(run_step(execution, scope, key, fields, body, keep_types=True))
         try:

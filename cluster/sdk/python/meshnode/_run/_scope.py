@@ -19,6 +19,7 @@ from types import FrameType
 from typing import Any, Protocol
 
 from ._served import ServedCall
+from ._tries import Tries
 from ._wakeups import Wakeups
 from ._wrappers import module_of, wraps
 
@@ -185,6 +186,8 @@ class Scope:
         self.step: StepScope | None = outer.step if outer else None
         self.served: ServedCall | None = outer.served if outer else None
         """The innermost tool of a chat around it."""
+        self.tries: Tries | None = outer.tries if outer else None
+        """Those of the graph's node around it, if that has a retry policy."""
         self.reads: list[object] = []
         """Its latest requests for the history or a file, since its last step."""
         self.taken = 0

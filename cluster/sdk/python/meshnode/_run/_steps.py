@@ -150,6 +150,7 @@ async def run_step(
         return value
 
     is_later_try = "of" in fields or (scope.step is not None and scope.step.is_later_try)
+    is_later_try |= scope.tries is not None and scope.tries.number > 0
     if is_later_try and execution.frame.get("keeps_answers"):
         fields = {**fields, "eager": True}  # Only the node knows the earlier tries, so no grant covers the step.
     with watching(execution, key, data) as changes:

@@ -39,7 +39,7 @@ class EarlierTries:
             return None
         if (outer := self._outer(frame["key"])) is None or not _may_take_effect(frame) or step.is_read:
             return None
-        earlier = self._earlier(step, self._steps[outer].slot)
+        earlier = self._earlier(step, self._slot(outer))
         left = [each for each in earlier if each.slot not in self._taken.get(outer, ())]
         is_once = frame["type"] == "actor" or bool(frame.get("once"))
         if (found := _find(frame, left, earlier)) is None:
@@ -55,16 +55,20 @@ class EarlierTries:
         latest = {}
         for key, each in self._steps.items():
             is_similar = each is not step and not each.is_read and _name(each.frame) == _name(step.frame)
-            if is_similar and (outer := self._outer(key)) is not None and self._steps[outer].slot == scope:
+            if is_similar and (outer := self._outer(key)) is not None and self._slot(outer) == scope:
                 latest[each.slot] = each
         return list(latest.values())
 
     def _outer(self, key: str) -> str | None:
-        """The nearest step around the key that has a function."""
-        frames = (self._steps[each].frame for each in list(outer_keys(key))[::-1] if each in self._steps)
-        return next(
-            (each["key"] for each in frames if each["type"] == "step" and each.get("kind") not in _DECISIONS), None
-        )
+        """The nearest step around the key that has a function, or the nearest key that `again` has named."""
+        for each in list(outer_keys(key))[::-1]:
+            frame = self._steps[each].frame if each in self._steps else {}
+            if each in self._taken or (frame.get("type") == "step" and frame.get("kind") not in _DECISIONS):
+                return each
+        return None
+
+    def _slot(self, key: str) -> str:
+        return self._steps[key].slot if key in self._steps else key
 
 
 def _find(frame: Frame, left: list[Step], earlier: list[Step]) -> Step | None:
