@@ -2,6 +2,7 @@
 
 import logging
 import operator
+from pathlib import Path
 from typing import Annotated, TypedDict
 
 from langgraph.graph import START, StateGraph
@@ -99,6 +100,32 @@ class GraphRetries(AgentCase):
             self.assertEqual(effects, ["pay", "call", "request"] + ["ship"] * 3)
             self.assertEqual(await (await run.retry()).result(), ["pay", "call", "request", "ship"])
             self.assertEqual(effects, ["pay", "call", "request"] + ["ship"] * 5)
+
+    @with_mesh
+    async def test_a_retry_has_the_files_of_finished_nodes(self, mesh):
+        failures = [OSError("down")]
+
+        def write(_):
+            with open("/state/log", "a") as file:
+                file.write("a")
+
+        def read(_):
+            if failures:
+                raise failures.pop()
+            return {"log": [Path("/state/log").read_text()]}
+
+        builder = StateGraph(Log).add_sequence([write, read]).add_edge(START, "write")
+        graph = builder.compile(checkpointer=self.saver(mesh))
+
+        @mesh.agent
+        async def noting(ctx: Context) -> list[str]:
+            return (await graph.ainvoke({"log": []}))["log"]
+
+        async with mesh:
+            run = await mesh.start(noting)
+            with self.assertRaisesRegex(MeshError, "down"):
+                await run.result()
+            self.assertEqual(await (await run.retry()).result(), ["a"])
 
     @with_mesh
     async def test_invoke_on_the_event_loop_cannot_ask(self, mesh):

@@ -9,7 +9,7 @@ from langgraph.graph import START, StateGraph
 from langgraph.types import RetryPolicy
 
 from graph_support import Log
-from meshnode import AgentMesh, Context, MeshError
+from meshnode import AgentMesh, BlockingContext, Context, MeshError
 from meshnode.langgraph import MeshSaver
 from meshnode.testing import FakeNode
 
@@ -42,7 +42,7 @@ async def test_the_next_try_keeps_answers(mesh: AgentMesh, saver: MeshSaver) -> 
             return effect(message)
 
     @mesh.agent
-    async def order(ctx: Context) -> list[int]:
+    async def order(ctx: Context) -> Any:
         async def work(_: Log) -> Log:
             log = [await ctx.step("pay", lambda: effect("pay"), once=True), await ctx.call("/log/a", "call")]
             log += [await mesh.ask("/log/a", "request") for _ in range(2)]
@@ -61,7 +61,7 @@ async def test_a_plain_function_pays_once(mesh: AgentMesh, saver: MeshSaver, amo
     left = list(amounts)
 
     @mesh.agent
-    def order(ctx: Context) -> None:
+    def order(ctx: BlockingContext) -> None:
         def work(_: Log) -> None:
             ctx.step("pay", paid.append, left.pop(0), once=True)
             if left:

@@ -4,6 +4,7 @@ import asyncio
 import sys
 import threading
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -261,3 +262,41 @@ async def test_a_node_that_starts_over_keeps_its_steps(mesh: AgentMesh, saver: M
             await run.resume((await run.wait()).questions[0].prompt.upper())
         assert await run.result() == ["Aa", "Bb"]
     assert sorted(effects) == ["a", "b"]
+
+
+@both_ways
+@pytest.mark.parametrize("is_changed", [True, False])
+async def test_a_replay_has_the_files_of_finished_nodes(
+    mesh: AgentMesh, saver: MeshSaver, is_async: bool, is_changed: bool
+) -> None:
+    def append(_: Log) -> None:
+        with open("/state/log", "a") as file:
+            file.write("a")
+
+    graph = chain(
+        append=append,
+        read=lambda _: {"log": [Path("/state/draft").read_text()]},
+        ask=lambda _: {"log": [interrupt("Add?")]},
+    ).compile(checkpointer=saver)
+
+    @mesh.agent
+    async def edit(ctx: Context) -> None:
+        log = (await call(graph, {"log": []}, is_async))["log"]
+        await ctx.ask("Save?")
+        Path("/state/draft").write_text("".join(log))
+
+    async with FakeNode(mesh, park_after=0) as node:
+        files = node.files["edit", None]
+        files["draft"] = b"old"
+        run = await mesh.start(edit)
+        for _ in range(2):
+            await run.wait()
+            await node.settle()
+            files["draft"] = b"other" if is_changed else b"old"
+            await run.resume("+")
+        if is_changed:
+            with pytest.raises(MeshError, match="another run has changed /state/draft"):
+                await run.result()
+        else:
+            await run.result()
+    assert files == ({"draft": b"other"} if is_changed else {"draft": b"old+", "log": b"a"})

@@ -12,7 +12,7 @@ import functools
 import inspect
 import re
 import sys
-from collections.abc import AsyncGenerator, Callable, Generator, Iterator
+from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Iterator
 from typing import Any, NamedTuple
 
 from langchain_core.runnables.config import var_child_runnable_config
@@ -39,6 +39,7 @@ from ._usage import Meter, current_meter
 _PATCH = "patch:meshnode.langgraph"
 """False in a run whose journal has passed this call without the patch. Its steps keep their keys."""
 _END: Any = object()
+_Recording = tuple[asyncio.AbstractEventLoop, Callable[[], Awaitable[None]]]
 _PRIVATE_NAMES = {
     "CONFIG_KEY_TASK_ID": "__pregel_task_id",
     "CONFIG_KEY_CHECKPOINT_MAP": "checkpoint_map",
@@ -79,9 +80,12 @@ def install(saver: type) -> None:
         return _astream(context, self, functools.partial(astream, self), input, config, options)
 
     def run_task(task: Any, *arguments: Any, **options: Any) -> Any:
-        with _scope_of(task) as asking:
+        with _scope_of(task) as asking, _watching_files() as recorder:
             try:
-                return run(_with_tries(task, *arguments, **options), *arguments, **options)
+                result = run(_with_tries(task, *arguments, **options), *arguments, **options)
+                if recording := recorder():
+                    block(*recording)
+                return result
             except GraphInterrupt as interrupt:
                 if asking is not None:
                     block(asking.execution.loop, functools.partial(asking.note, interrupt))
@@ -91,9 +95,12 @@ def install(saver: type) -> None:
                     block(meter.loop, meter.record)
 
     async def arun_managed(task: Any, *arguments: Any, **options: Any) -> Any:
-        with _scope_of(task) as asking:
+        with _scope_of(task) as asking, _watching_files() as recorder:
             try:
-                return await arun(_with_tries(task, *arguments, **options), *arguments, **options)
+                result = await arun(_with_tries(task, *arguments, **options), *arguments, **options)
+                if recording := recorder():
+                    await on_loop(*recording)
+                return result
             except GraphInterrupt as interrupt:
                 if asking is not None:
                     await on_loop(asking.execution.loop, functools.partial(asking.note, interrupt))
@@ -218,6 +225,19 @@ async def _is_new(context: Context, prefix: str) -> bool:
         for task in ("arun_with_retry.", "RunnableCallable.", "RunnableSeq."):
             context._execution.skip(prefix + task)
     return is_new
+
+
+@contextlib.contextmanager
+def _watching_files() -> Iterator[Callable[[], _Recording | None]]:
+    """Surrounds a node. The yielded function tells whether a step must record its files, and how."""
+    managed, context = managed_scope.get(), current_context.get()
+    # Shared files are stored at once.
+    if not (managed and managed.notes and context and context._execution.files.tree is context._execution.files):
+        yield lambda: None
+        return
+    files, loop = managed.notes.files, context._execution.loop
+    with files.watching() as changed:
+        yield lambda: (loop, functools.partial(files.record, changed)) if files.needs_record(changed) else None
 
 
 def _with_tries(task: Any, retry_policy: Any = None, *_: Any, **__: Any) -> Any:

@@ -10,6 +10,7 @@ from .._run._execution import Execution
 from .._run._scope import Scope
 from .._run._steps import run_step
 from .._values import _json
+from ._files import GraphFiles
 
 Topic = Literal["asker", "undo"]
 
@@ -20,6 +21,7 @@ class GraphNotes:
     def __init__(self, execution: Execution, scope: Scope) -> None:
         self._execution, self._scope = execution, scope
         self.topics: dict[Topic, dict[str, Any]] = {"asker": {}, "undo": {}}
+        self.files = GraphFiles(execution, scope)
         self._count = 0
         self._lock = asyncio.Lock()
 
@@ -30,6 +32,7 @@ class GraphNotes:
     async def load(self) -> None:
         while note := (await self._execution.request("peek", self._next_key, {})).get("value"):
             self._keep(*_json.decode(note))
+        await self.files.load()
 
     async def add(self, topic: Topic, subject: str, value: Any) -> None:
         async def body() -> list[Any]:

@@ -77,10 +77,10 @@ class ClientCalls:
         key, first = f"{stem}#{scope.count(stem)}", None
         # The wait for a run is tried again too, since its further try continues a run that has failed.
         is_kept = call.is_effect or call.name == "result"
-        if scope.tries is not None and is_kept and execution.frame.get("keeps_answers"):
-            # A further try of the earlier step sends the request with the same idempotency key.
-            if (earlier := scope.tries.first_key(request, key)) != key:
-                key, first = f"{earlier}~{scope.tries.number}", earlier
+        tries = scope.tries if is_kept and execution.frame.get("keeps_answers") else None
+        # A further try of the earlier step sends the request with the same idempotency key.
+        if tries is not None and (earlier := tries.first_key(request, key)) != key:
+            key, first = f"{earlier}~{tries.number}", earlier
         if loop is not execution.loop and await self._is_loop_blocked():
             if not self._is_past() and not _is_bare_thread.get():
                 raise RuntimeError(

@@ -319,6 +319,10 @@ class Files(Tree):
             for path in step & self._changed.keys():
                 self._changed[path] = tuple(each for each in self._changed[path] if each is not step)
 
+    def has_unrecorded_reads(self, view: View) -> bool:
+        with self.lock:
+            return bool(self._bases.unrecorded(view.steps))
+
     def pending(self, view: View) -> dict[str, dict[str, str]]:
         """The writes that a chat can give to the workspace. Those of a step beside it wait until that is recorded."""
         around = set(map(id, view.steps))
