@@ -64,7 +64,8 @@ struct FileWriter {
             } else if write.base != FileWrite.base(of: present) {
                 throw AgentError(
                     .conflict, "another run has changed /state/\(path) since this one read it",
-                    hint: "retry the run; to avoid conflicts, append to the file or give the runs a session")
+                    hint: "retry the run, with --from if a step has read the file; to avoid conflicts, append to the "
+                        + "file or give the runs a session")
             }
         }
         return merged

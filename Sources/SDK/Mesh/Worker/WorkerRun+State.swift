@@ -15,7 +15,25 @@ struct StateChanges {
     /// What the execution has read. With it, the node refuses a write that would undo another run's.
     private var bases: [String: String] = [:]
 
-    mutating func noteRead(of path: String, base: String) { self.bases[path] = base }
+    /// The reads that an outermost step has recorded.
+    private var recordedReads: Set<String> = []
+    /// Among a step's files, this one has reads as its `base`. To the SDK of 0.7.0, it deletes a missing file.
+    private static let readsPath = "/"
+
+    /// No stored file matches one that the run has seen with two contents.
+    mutating func noteRead(of path: String, base: String) {
+        self.bases[path] = (self.bases[path] ?? base) == base ? base : "changed"
+    }
+
+    /// For the `end` frame of any step, since a replay would read newer files, or skip the read.
+    mutating func recordReads(isOutermost: Bool) -> [String: FileWrite] {
+        let reads = self.bases.filter { !self.recordedReads.contains($0.key) }
+        guard !reads.isEmpty else { return [:] }
+        if isOutermost { self.recordedReads.formUnion(reads.keys) }
+        var entry = FileWrite(data: nil)
+        entry.base = String(decoding: JSON.encode(reads), as: UTF8.self)
+        return [Self.readsPath: entry]
+    }
 
     mutating func set(_ path: String, to data: Data?) throws(AgentError) {
         let others = self.files.reduce(0) { $0 + ($1.key == path ? 0 : $1.value.data?.count ?? 0) }
@@ -39,6 +57,12 @@ struct StateChanges {
 
     /// Applies what a recorded step wrote, except where a step that ended after it was replayed first.
     mutating func replay(_ writes: [String: FileWrite]) {
+        var writes = writes
+        if let text = writes.removeValue(forKey: Self.readsPath)?.base,
+            let reads = try? JSON.decode([String: String].self, from: Array(text.utf8))
+        {
+            for (path, base) in reads { self.noteRead(of: path, base: base) }
+        }
         self.files.merge(writes) { own, recorded in recorded.order ?? 0 < own.order ?? 0 ? own : recorded }
     }
 }

@@ -200,6 +200,9 @@ final class WorkerRun: AgentHost, StepOutput, Work {
             end.files = running.files.withLock { $0 }.map { files in
                 self.state.withLock { $0.changes.record(files.keys) }
             }
+            let isOutermost = StateChanges.step == nil
+            let reads = self.state.withLock { $0.changes.recordReads(isOutermost: isOutermost) }
+            if !reads.isEmpty { end.files = reads.merging(end.files ?? [:]) { $1 } }
             end.usage = running.usage.map(FrameUsage.init)
             end.keyed = running.hasReadKey ? true : nil
             end.failedRequests = self.start.keepsAnswers == true ? keys.failedRequests : nil
