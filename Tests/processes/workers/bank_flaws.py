@@ -45,9 +45,12 @@ async def with_refused_state(turns: TypedTurns, instance: Any, newer: Sequence[s
     return await with_state(turns, instance, newer, turn, act if flaw_of(instance.ctx) == "keep" else action)
 
 
-async def migrate_twice(turns: TypedTurns, instance: Any, keys: Any) -> None:
-    for _ in range(2 if flaw_of(instance.ctx) == "migrate" else 1):
-        await migrate(turns, instance, keys)
+async def migrate_twice(turns: TypedTurns, instance: Any, newer: Sequence[str]) -> bool:
+    has_migrated = await migrate(turns, instance, newer)
+    if has_migrated and flaw_of(instance.ctx) == "migrate":
+        instance.ctx.state["$version"] = "1"
+        await migrate(turns, instance, newer)
+    return has_migrated
 
 
 ActorContext.send, TypedTurns.with_state, TypedTurns._migrate = send_wrongly, with_refused_state, migrate_twice
