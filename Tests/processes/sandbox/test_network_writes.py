@@ -315,15 +315,15 @@ class AskedAgain(WriteCase):
     def test_a_retry_whose_chat_has_another_prompt(self):
         self.check_retry_after("Begin.", "Start.")
 
-    def test_the_tries_of_a_step_list_their_writes(self):
+    def test_the_next_try_of_a_step_does_not_write_again(self):
         self.attach(AGENTS)
         for durable in True, False:
             command = Command(self.target, "POST")
             run = self.ask(
                 "insisting", rounds(command.call), "failed", context={"lender": self.writer, "durable": durable}
             )
-            self.assertEqual(command.arrived, [0, 0])
-            self.assert_listed(run["id"], [command.entry(0)] * 2)
+            self.assertEqual(command.arrived, [0])
+            self.assert_listed(run["id"], [command.entry(0)])
 
 
 if __name__ == "__main__":
