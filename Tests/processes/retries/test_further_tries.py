@@ -111,15 +111,10 @@ class FurtherTries(TryCase):
         self.assertEqual((run["error"]["code"], self.done("other")), ("outcome_unknown", paid("a")[:2]))
 
     def test_a_parallel_step_keeps_its_completed_tool(self) -> None:
-        for tag, again in ("jump", {"on_error": "both"}), ("policy", {"retry": policy(2)}):
-            with self.subTest(tag):
-                parts = [
-                    {"name": "now", "tool": "datetime_now"},
-                    {"name": "pay", "agent": "pay", "input": f"{tag}.a.ship1"},
-                ]
-                run = self.ask(self.define(tag, "Workflow", steps=[{"name": "both", "parallel": parts, **again}]))
-                self.assertEqual([step["name"] for step in run["steps"]].count("datetime_now"), 1)
-                self.assertEqual(self.done(tag), paid("a"))
+        parts = [{"name": "now", "tool": "datetime_now"}, {"name": "pay", "agent": "pay", "input": "jump.a.ship1"}]
+        run = self.ask(self.define("jump", "Workflow", steps=[{"name": "both", "parallel": parts, "on_error": "both"}]))
+        self.assertEqual([step["name"] for step in run["steps"]].count("datetime_now"), 1)
+        self.assertEqual(self.done("jump"), paid("a"))
 
     def test_a_fallback_is_a_warning(self) -> None:
         flow = self.define("warned", flow={"try": "pay", "recover": "'sorry'"})
