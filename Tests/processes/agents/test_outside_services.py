@@ -167,7 +167,6 @@ class OutsideServices(MemoryCase):
         server = {"name": "calc", "type": "mcp_stdio", "command": ["true"], "environment": {"A": "${UNSET_ONE}"}}
         self.assertIn("${UNSET_ONE}", self.ask(self.agent_with(server), status="failed")["error"]["message"])
         self.assertEqual(hook.requests, [])
-        self.assertIn("cannot give a stored secret", preview({**server, "environment": {"A": "${secret:crm}"}}))
 
     def test_headers_get_their_variables_and_an_echo_of_them_is_redacted(self) -> None:
         headers = {"X-Secret": "key=${MODEL_KEY}", "X-Text": "$${UNSET_ONE}"}

@@ -38,11 +38,6 @@ package struct ToolProgram: Sendable {
         {
             throw fields.error("environment", "cannot set the variable '\(name.prefix(64))'")
         }
-        for (name, value) in variables.sorted(by: <) where !VariableExpansion(value).secretNames.isEmpty {
-            fields.refuse(
-                "environment", "cannot give a stored secret to a program, as \(name.prefix(64)) would",
-                hint: "provide it to the daemon as a variable, and write ${NAME}")
-        }
         let directory: String? = try fields.optional("directory")
         if let directory, !directory.hasPrefix("/") || directory.utf8.contains(0) {
             throw fields.error("directory", "must be an absolute path")
