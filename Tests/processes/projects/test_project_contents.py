@@ -18,7 +18,7 @@ mesh = Mesh()
 async def NAME(names: list[str], ctx: Context) -> list[str]:
     values = [os.environ.get(name, name) for name in names]
     print("NAME has", *values, flush=True)
-    return await ctx.step("read", lambda: values)
+    return values
 """
 PYPROJECT = '[project]\nname = "shop"\nversion = "1"\ndependencies = [\n  "Team_Billing>=1",  # ours\n]\n'
 WORKSPACE = '[tool.uv.workspace]\nmembers = ["shop", "libs/*"]\n'
