@@ -147,6 +147,9 @@ extension WorkflowStep: Decodable {
             guard cases.count <= 64 else { throw fields.error("switch", "must list at most 64 cases") }
             return .switch(cases)
         case "parallel":
+            if try fields.has("retry") {
+                fields.refuse("retry", "has no effect on a parallel step", hint: "give it to the steps inside")
+            }
             let steps: [WorkflowStep] = try fields.required("parallel")
             guard 1...32 ~= steps.count else { throw fields.error("parallel", "must list 1 to 32 steps") }
             return .parallel(steps)

@@ -66,6 +66,7 @@ class WorkflowSteps(AgentCase):
             ({"approval": {}, "when": "trigger.amount > 100"}, "has no {{ }}"),
             ({"switch": [{"when": "trigger.amount > 100", "goto": "end"}]}, "has no {{ }}"),
             ({"wait": {}, "timeout_seconds": 5}, "move it into wait"),
+            ({"parallel": [{"name": "a", "agent": "x"}], "retry": {"max_attempts": 2}}, "the steps inside"),
         ]:
             with self.subTest(step):
                 steps = [{"name": "first", **step}, {"name": "end", "agent": "x"}]
