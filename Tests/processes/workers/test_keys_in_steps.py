@@ -31,14 +31,15 @@ def add_counter(mesh, name):
 
 class KeysInSteps(AgentCase):
     @with_mesh
-    async def test_a_retry_a_fork_a_continuation_and_a_run_with_an_old_id_send_their_own_messages(self, mesh):
-        add = add_counter(mesh, "lineage")
+    async def test_only_a_fork_a_continuation_and_a_run_with_an_old_id_send_their_own_messages(self, mesh):
+        add, failures = add_counter(mesh, "lineage"), [ValueError("after the effect")]
 
         @mesh.agent
         async def adding(continues: bool, ctx: Context) -> int:
             async def send():
-                if (total := await add(1)) == 1:
-                    raise ValueError("after the effect")
+                total = await add(1)
+                if failures:
+                    raise failures.pop()
                 return total
 
             total = await ctx.step("send", send)
@@ -49,10 +50,10 @@ class KeysInSteps(AgentCase):
             with self.assertRaises(HandlerError):
                 await first.result()
             retry = await first.retry()
-            self.assertEqual(await retry.result(), 2)
-            self.assertEqual(await (await retry.retry(from_step="send#0")).result(), 3)
-            self.assertEqual(await mesh.call(adding, True), 5)
-            for total in 6, 7:
+            self.assertEqual(await retry.result(), 1)
+            self.assertEqual(await (await retry.retry(from_step="send#0")).result(), 2)
+            self.assertEqual(await mesh.call(adding, True), 4)
+            for total in 5, 6:
                 run = await mesh.start(adding, False, idempotency_key="one id")
                 self.assertEqual(await run.result(), total)
                 await run.delete()
