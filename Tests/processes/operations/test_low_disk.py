@@ -127,7 +127,8 @@ class LowDisk(WithBases, MemoryCase):
         reads = [*stored, documents, f"memory/{agent}/semantic?query=hello", f"cases?run={large}"]
         reads += [f"runs/{run}/{part}" for part in ("steps", "events", "files/0")]
         reads += ["runs?q=hello", "sessions", "usage", "audit", "kv", "schedules", "versions", "deadletters", "serving"]
-        deletes = [*stored, f"{documents}?source=a", f"memory/{agent}/semantic", "users/bob", "apikeys/old"]
+        deletes = [path + "?runs=false" * ("/sessions/" in path) for path in stored]
+        deletes += [f"{documents}?source=a", f"memory/{agent}/semantic", "users/bob", "apikeys/old"]
         batches = [
             [("GET", f"/v1/{path}") for path in reads],
             [("POST", "/v1/rag/query", {"pipeline": pipeline, "query": "apples"})],
