@@ -38,7 +38,7 @@ async def upper(request: Text) -> Text:
 
 @mesh.agent(AgentSpec(name="confirm"))
 async def confirm(text: str, ctx: Context) -> str:
-    return text if await ctx.ask_human("Sure?", bool) else "no"
+    return text if await ctx.ask_human("Sure?", bool, end_user=True) else "no"
 
 @mesh.agent(mcp=False)
 async def hidden(text: str) -> str:
