@@ -80,7 +80,8 @@ class UpgradeRefusals(MeshCase):
         self.check_directory(beta, between)
         self.check_works()
 
-        # Now it is the only member that answers.
+        # Now it is the only member that answers. A node asks those that it has saved, which lag behind a return.
+        gamma.wait_until("it has saved the member", lambda: b"beta" in (gamma.data / "members").read_bytes())
         alpha.kill()
         gamma.kill()
         self.check_directory(gamma, self.old)
