@@ -26,16 +26,33 @@ enum Answer: Sendable {
 final class Requests: Sendable {
     enum Want: Sendable { case acceptance, outcome }
 
+    /// A request to this node whose answer goes to a callback.
+    struct Waiter: Sendable {
+        let want: Want
+        let deadline: Instant
+        let done: @Sendable (Answer) -> Void
+    }
+
     @safe fileprivate struct Entry: Sendable {
+        @safe enum Receiver: Sendable {
+            /// Having it checked would cost an allocation for each request.
+            case task(UnsafeContinuation<Answer, Never>)
+            case callback(@Sendable (Answer) -> Void)
+        }
+
         /// Nil for this node.
         let peer: NodeID?
         let want: Want
         let deadline: Instant
-        /// Having it checked would cost an allocation for each request.
-        let continuation: UnsafeContinuation<Answer, Never>
+        let receiver: Receiver
 
         /// For nobody but who took the entry out of the table, or could not put it in: so it happens once.
-        func resume(with answer: Answer) { unsafe self.continuation.resume(returning: answer) }
+        func resume(with answer: Answer) {
+            switch self.receiver {
+            case .task(let continuation): unsafe continuation.resume(returning: answer)
+            case .callback(let done): done(answer)
+            }
+        }
     }
     fileprivate struct State: Sendable {
         var isClosed = false
@@ -69,7 +86,7 @@ final class Requests: Sendable {
         let number = self.last.wrappingAdd(1, ordering: .relaxed).newValue
         let answer = await withTaskCancellationHandler {
             await unsafe withUnsafeContinuation { continuation in
-                let entry = unsafe Entry(peer: peer, want: want, deadline: deadline, continuation: continuation)
+                let entry = unsafe Entry(peer: peer, want: want, deadline: deadline, receiver: .task(continuation))
                 if let refusal = self.state.withLock({ $0.add(entry, number, limit: self.limit) }) {
                     return entry.resume(with: refusal)
                 }
@@ -85,6 +102,28 @@ final class Requests: Sendable {
         if case .cancelled = answer { abandon(number) }
         return answer
     }
+
+    /// Registers requests under one lock, and returns their numbers. One without a number has had its refusal.
+    func add(_ waiters: [Waiter]) -> [UInt64?] {
+        guard let due = waiters.lazy.map(\.deadline).min() else { return [] }
+        let first = self.last.wrappingAdd(UInt64(waiters.count), ordering: .relaxed).oldValue + 1
+        let refusals = self.state.withLock { state in
+            zip(first..., waiters).map { number, waiter in
+                let entry = Entry(
+                    peer: nil, want: waiter.want, deadline: waiter.deadline, receiver: .callback(waiter.done))
+                return state.add(entry, number, limit: self.limit)
+            }
+        }
+        self.alarm.ring(by: due)
+        return refusals.enumerated().map { index, refusal in
+            guard let refusal else { return first + UInt64(index) }
+            waiters[index].done(refusal)
+            return nil
+        }
+    }
+
+    /// Forgets a waiter without calling it. False if it has had its answer.
+    func remove(_ number: UInt64) -> Bool { self.state.withLock { $0.finish(number) } != nil }
 
     /// An answer from `peer`; ignored if the request went to somebody else or is over.
     func answered(_ number: UInt64, by peer: NodeID?, _ answer: Answer) {

@@ -8,30 +8,27 @@ internal import MeshPlacement
 extension Runtime {
     /// Returns once the message is committed, or handed to the leader of its partition if it is ephemeral.
     public func send(_ message: OutgoingMessage) async throws -> MessageReceipt {
-        switch try await self.submit(message, want: .acceptance) {
-        case .accepted(let id):
-            return MessageReceipt(
-                id: id.description, path: message.path.description,
-                count: message.isBatch ? MessageBatch.count(in: message.body) : nil)
-        case .outcome(_, .failed(let error)): throw error
-        case let other: throw self.error(for: other, to: message.path)
-        }
+        MessageReceipt(
+            id: try await self.submit(message, isCall: false).id, path: message.path.description,
+            count: message.isBatch ? MessageBatch.count(in: message.body) : nil)
     }
 
     /// Sends and waits for the reply until the deadline.
     public func call(_ message: OutgoingMessage) async throws -> MessageReply {
-        switch try await self.submit(message, want: .outcome) {
-        case .outcome(let id, .reply(let body)): return MessageReply(id: id.description, body: body)
-        case .outcome(_, .failed(let error)): throw error
-        case let other: throw self.error(for: other, to: message.path)
-        }
+        try await self.submit(message, isCall: true)
     }
 
     /// To the leader of the path's partition, for as long as the client waits.
-    private func submit(_ message: OutgoingMessage, want: Requests.Want) async throws -> Answer {
-        try message.validate(isCall: want == .outcome)
+    private func submit(_ message: OutgoingMessage, isCall: Bool) async throws -> MessageReply {
+        try message.validate(isCall: isCall)
         if !self.knowsMesh, self.installed.kind(at: message.path) != nil { try await self.awaitMesh() }
-        let id = MessageID.drawn()
+        let order = self.order(message, isCall: isCall, id: MessageID.drawn(1)[0])
+        return try await self.complete(order, after: await self.attempt(order))
+    }
+
+    /// The message must be valid.
+    func order(_ message: OutgoingMessage, isCall: Bool, id: MessageID) -> MessageOrder {
+        let want = isCall ? Requests.Want.outcome : .acceptance
         let kind = want == .outcome ? Envelope.Kind.ask : message.isBatch ? .batch : .tell
         // A call nobody waits for any more need not run; a sent message waits as long as it must.
         let limit = message.timeout ?? (want == .outcome ? self.configuration.timeout : nil)
@@ -49,26 +46,30 @@ extension Runtime {
         // A read stores nothing, so there is nothing that its key could find again.
         if methods?.role(of: envelope) == .read { envelope.message.idempotency = nil }
         let letter = Letter(message.path, envelope, notBefore: self.wallClock(after: message.delay))
-        let answer = await self.deliver(letter, message.delivery == .ephemeral ? .ephemeral : .durable, want, deadline)
-        guard let visible = methods?.visibleID(of: envelope), visible != id, case .outcome(_, let outcome) = answer
-        else {
-            return answer
-        }
-        return .outcome(visible, outcome)
+        let visible = methods?.visibleID(of: envelope)
+        return MessageOrder(
+            letter: letter, delivery: message.delivery == .ephemeral ? .ephemeral : .durable, want: want,
+            deadline: deadline, visibleID: visible == id ? nil : visible)
+    }
+
+    /// Returns the reply, or throws the error, that follows from the answer to the first attempt.
+    func complete(_ order: MessageOrder, after answer: Answer) async throws -> MessageReply {
+        let answer = await self.followUp(answer, to: order)
+        if let reply = order.reply(in: answer) { return reply }
+        if case .outcome(_, .failed(let error)) = answer { throw error }
+        throw self.error(for: answer, to: order.letter.path)
     }
 
     /// Adds what this node knows to the reason for a refusal.
-    private func deliver(
-        _ letter: Letter, _ delivery: MessageRequest.Delivery, _ want: Requests.Want, _ deadline: Instant
-    ) async -> Answer {
-        let answer = await self.attempt(letter, delivery, want, deadline)
+    private func followUp(_ answer: Answer, to order: MessageOrder) async -> Answer {
+        let letter = order.letter
         guard case .outcome(let id, .failed(let error)) = answer, error.accepted == .no else { return answer }
         if error.code == .notFound {
             // The leader may not have heard yet of a definition that this node knows. Frames to it keep their order.
             guard let leader = self.partitions.leader(of: letter.path), leader != self.directory.localID,
                 self.definitionTable.push(matching: letter.path, to: leader)
             else { return answer }
-            return await self.attempt(letter, delivery, want, deadline)
+            return await self.attempt(order)
         }
         guard let obstacle = self.partitions.meta.obstacle else {
             if error.hint.isEmpty, let reason = self.reasonForNoLeader(at: letter.path) {
@@ -106,15 +107,11 @@ extension Runtime {
         return error
     }
 
-    private func attempt(
-        _ letter: Letter, _ delivery: MessageRequest.Delivery, _ want: Requests.Want, _ deadline: Instant
-    ) async -> Answer {
-        // The router says more than that time is up, and a moment later.
-        let waitLimit = deadline + .milliseconds(500)
-        return await self.requests.perform(
-            to: nil, want: want, deadline: waitLimit,
-            abandon: { self.partitions.abandon($0, to: letter.path) },
-            { number in self.partitions.route(number, letter, delivery, deadline: deadline) })
+    private func attempt(_ order: MessageOrder) async -> Answer {
+        await self.requests.perform(
+            to: nil, want: order.want, deadline: order.waitLimit,
+            abandon: { self.partitions.abandon($0, to: order.letter.path) },
+            { number in self.partitions.route(number, order.letter, order.delivery, deadline: order.deadline) })
     }
 
     func wallClock(after duration: Duration?) -> UInt64? {
@@ -149,18 +146,23 @@ extension Runtime {
 
 extension MessageID {
     /// By the kernel: two copies of a virtual machine that go on from one image must not name two messages alike.
-    fileprivate static func drawn() -> MessageID {
-        var id = MessageID(high: 0, low: 0)
-        // Both halves at once: each call has its price.
-        guard unsafe getentropy(&id, MemoryLayout<MessageID>.size) == 0 else {
-            preconditionFailure("the kernel gives no random numbers: error \(errno)")
+    static func drawn(_ count: Int) -> [MessageID] {
+        var ids = [MessageID](repeating: MessageID(high: 0, low: 0), count: count)
+        // The kernel gives at most 256 bytes at once. The buffer is the array's, and is used only within the closure.
+        unsafe ids.withUnsafeMutableBytes { bytes in
+            for start in stride(from: 0, to: bytes.count, by: 256) {
+                guard unsafe getentropy(bytes.baseAddress?.advanced(by: start), min(256, bytes.count - start)) == 0
+                else {
+                    preconditionFailure("the kernel gives no random numbers: error \(errno)")
+                }
+            }
         }
-        return id
+        return ids
     }
 }
 
 extension OutgoingMessage {
-    fileprivate func validate(isCall: Bool) throws(MeshError) {
+    func validate(isCall: Bool) throws(MeshError) {
         guard self.body.count <= Message.bodyBytesMax else {
             throw MeshError(
                 .tooLarge, "the body has \(self.body.count) bytes, more than \(Message.bodyBytesMax)")

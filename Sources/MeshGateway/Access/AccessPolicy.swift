@@ -35,9 +35,11 @@ public struct AccessPolicy: Sendable {
             retryAfter: .seconds(1))
     }
 
+    func countOnThisNode(_ credential: Credential) throws(MeshError) { try self.rates.admit(credential) }
+
     /// Counts a request against the caller's limits. While the mesh's count cannot be reached, this node keeps its own.
     func count(_ credential: Credential) async throws(MeshError) {
-        try self.rates.admit(credential)
+        try self.countOnThisNode(credential)
         guard let id = credential.caller.id, let limit = credential.meshRequestsPerMinute else { return }
         let wait = await self.namespaces.map(MeshRates.init)?.wait(for: id, perMinute: limit)
         guard let wait else {

@@ -41,7 +41,12 @@ struct Authenticator: Sendable {
                 .forbidden, "a browser's token may not use \(route.method.rawValue) \(route.path)",
                 hint: "it reaches only its own conversation; let the application's backend do this")
         }
-        try await self.policy.count(credential)
+        if !route.options.contains(.uncounted) { try await self.policy.count(credential) }
+        return try self.callers(of: credential, on: route)
+    }
+
+    /// The part of `admit` that concerns roles and namespaces.
+    func callers(of credential: Credential, on route: Route) throws -> [Caller] {
         let roles = route.roles
         let admitted = credential.callers(for: route).filter {
             roles.contains($0.role) && ($0.namespace == nil || route.isOpenToTeams)

@@ -109,6 +109,11 @@ final class RouteAudit: Sendable {
         self.rule = rule
     }
 
+    /// Whether a reserved path is that of a built-in actor whose messages are not recorded.
+    static func holdsOnlyData(_ path: ActorPath) -> Bool {
+        path.segments.dropFirst().first.map(Self.plainActors.contains) ?? false
+    }
+
     func respond(to request: RoutedRequest) async throws -> Response {
         guard let log = request.policy.audit, let entry = self.entry(for: request) else {
             return try await self.route.handler(request)
@@ -131,7 +136,7 @@ final class RouteAudit: Sendable {
             return actions[request.actorAndVerb.verb]
         case .message:
             guard let path = try? ActorPath(request["**"]), path.isReserved,
-                let kind = path.segments.dropFirst().first, !Self.plainActors.contains(kind)
+                let kind = path.segments.dropFirst().first, !Self.holdsOnlyData(path)
             else { return nil }
             let isRead = kind == "schedule" && (try? JSON.decode(JSONValue.self, from: request.body)) == ["read": true]
             return isRead ? nil : .actorMessaged

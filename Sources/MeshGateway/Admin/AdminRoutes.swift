@@ -11,6 +11,7 @@ func adminRoutes(
         MemberRoutes(control: control),
         PartitionRoutes(control: control),
         MessageRoutes(control: control, methods: methods),
+        ConnectRoutes(),
         DeadLetterRoutes(control: control),
         DefinitionRoutes(control: control, decode: definitions),
         PipelineRoutes(control: control, decode: definitions),

@@ -9,38 +9,40 @@ internal import NIOCore
 
 /// Messages to actors. The path reaches `ActorPath` as it was received, with its percent-encoding.
 struct MessageRoutes: RouteGroup {
+    static let sendPath = "/v1/send/**"
+    static let callPath = "/v1/call/**"
+
     let control: any NodeControl
     /// Nil for a node without workers.
     let methods: ActorMethods?
 
     func register(in routes: inout Routes) {
         routes.add(
-            .post, "/v1/send/**", label: "send", teams: .ownActor, access: .work, query: ["method"],
+            .post, Self.sendPath, label: "send", teams: .ownActor, access: .work, query: ["method"],
             options: [.body, .uninterrupted]
         ) {
             try await self.send($0, to: $0["**"])
         }
         routes.add(
-            .post, "/v1/call/**", label: "call", teams: .ownActor, access: .work, query: ["method"], options: .body
+            .post, Self.callPath, label: "call", teams: .ownActor, access: .work, query: ["method"], options: .body
         ) {
             try await self.call($0, to: $0["**"])
         }
     }
 
     private func send(_ request: RoutedRequest, to path: String) async throws -> Response {
-        let receipt = try await self.control.send(self.message(of: request, to: path, isCall: false))
-        return .json(receipt, status: .accepted, headers: [.messageID: receipt.id])
+        let message = try self.message(of: request, to: path, isCall: false)
+        let reply = MessageReply(id: try await self.control.send(message).id, body: [])
+        return MessageAnswer(to: message, isCall: false).response(with: reply)
     }
 
     private func call(_ request: RoutedRequest, to path: String) async throws -> Response {
-        let reply = try await self.control.call(self.message(of: request, to: path, isCall: true))
-        let type = isJSON(reply.body) ? "application/json" : "application/octet-stream"
-        return Response(
-            status: .ok, headers: [.contentType: type, .messageID: reply.id],
-            body: ResponseBody(byteBuffer: ByteBuffer(bytes: reply.body)))
+        let message = try self.message(of: request, to: path, isCall: true)
+        return MessageAnswer(to: message, isCall: true).response(with: try await self.control.call(message))
     }
 
-    private func message(of request: RoutedRequest, to path: String, isCall: Bool) throws -> OutgoingMessage {
+    /// Checks a request of HTTP or of a client's connection, and returns its message.
+    func message(of request: RoutedRequest, to path: String, isCall: Bool) throws -> OutgoingMessage {
         var message = try request.message(to: request.actor(at: path), isCall: isCall)
         do {
             guard let method = request.query["method"].map(String.init) else {

@@ -24,15 +24,26 @@ final class Exchange: RequestContextSource, Sendable {
     let body: BodyReader
     /// Nil for a request that did not come over a connection.
     let connection: Connection?
+    /// Set for a request that came in a frame of a client's connection. It has no connection of its own.
+    private let frame: FrameExchange?
     let logger: Logger
     private let routeLabel = Mutex("none")
 
-    init(_ request: Request, on connection: Connection?, logger: Logger) {
+    init(_ request: Request, on connection: Connection?, frame: FrameExchange? = nil, logger: Logger) {
         self.method = request.method
         self.path = request.uri.path
         self.body = BodyReader(request, alarm: connection?.bodyAlarm)
         self.connection = connection
+        self.frame = frame
         self.logger = logger
+    }
+
+    var isHungUp: Bool { self.connection?.isClosed ?? self.frame?.isHungUp ?? false }
+
+    /// From now on, the request's task is cancelled if its client hangs up.
+    func allowCancellation() {
+        self.connection?.cancelsOnHangUp = true
+        self.frame?.allowCancellation()
     }
 
     /// The label of the route that matched.

@@ -8,6 +8,7 @@ internal import NIOCore
 
 /// Hummingbird's router with the gateway's middleware and routes. It turns every request into a response.
 struct GatewayRouter: Sendable {
+    let messageLane: MessageLane?
     private let responder: RouterResponder<GatewayContext>
     private let dialects: [any Dialect]
 
@@ -23,6 +24,7 @@ struct GatewayRouter: Sendable {
         for group in groups { routes.add(group) }
         routes.addList()
         self.dialects = routes.dialects
+        self.messageLane = MessageLane(groups, routes.all, authenticator: authenticator, limits: limits)
         let origins = Origins(authenticator: authenticator)
         let router = Router(context: GatewayContext.self)
         router.add(middleware: RequestMetrics(registry: metrics))
@@ -75,6 +77,7 @@ private struct RouteResponder: HTTPResponder {
         var routed = try RoutedRequest(
             parameters: parameters, headers: request.headers, query: query, accepted: self.route.query)
         routed.connection = exchange.connection
+        routed.authority = request.head.authority
         routed.credential = credential
         routed.policy = self.authenticator.policy
         callers = try self.reaching(callers, targetOf: routed)
@@ -88,7 +91,7 @@ private struct RouteResponder: HTTPResponder {
         if self.route.options.contains(.upload) {
             routed.upload = { try await exchange.body.piece(within: self.limits.bodyTimeout) }
         }
-        if !self.route.options.contains(.uninterrupted) { exchange.connection?.cancelsOnHangUp = true }
+        if !self.route.options.contains(.uninterrupted) { exchange.allowCancellation() }
         do { return try await self.respond(to: routed, asOneOf: callers) } catch var error as AccessError
             where credential.caller.browser != nil && error.hint.contains("'meshnode ")
         {

@@ -18,17 +18,20 @@ struct RequestMetrics: RouterMiddleware {
     func handle(_ request: Request, context: GatewayContext, next: Next) async throws -> Response {
         let start = ContinuousClock.now
         let response = try await next(request, context)
-        let route = context.exchange.label
-        let status = context.exchange.connection?.isClosed == true ? Self.hungUpStatus : response.status.code
+        let status = context.exchange.isHungUp ? Self.hungUpStatus : response.status.code
+        self.record(context.exchange.label, status: status, since: response.head.isEventStream ? nil : start)
+        return response
+    }
+
+    /// A request without a `start` is counted but not timed.
+    func record(_ route: String, status: Int, since start: ContinuousClock.Instant?) {
         Counter(
             label: "meshnode_http_requests", dimensions: [("route", route), ("status", "\(status)")],
             factory: self.registry
         ).increment()
-        if !response.head.isEventStream {
-            Metrics.Timer(label: "meshnode_http_request", dimensions: [("route", route)], factory: self.registry)
-                .recordNanoseconds((ContinuousClock.now - start).nanoseconds)
-        }
-        return response
+        guard let start else { return }
+        Metrics.Timer(label: "meshnode_http_request", dimensions: [("route", route)], factory: self.registry)
+            .recordNanoseconds((ContinuousClock.now - start).nanoseconds)
     }
 }
 

@@ -63,6 +63,8 @@ package struct Route: Sendable {
         package static let body = Options(rawValue: 1)
         /// The handler runs to its end even if the caller hangs up. By default its task is cancelled.
         package static let uninterrupted = Options(rawValue: 2)
+        /// The request does not count against its caller's rates, since the requests that it carries do.
+        package static let uncounted = Options(rawValue: 4)
         /// The handler reads the body itself, from `RoutedRequest.upload`, and sets its own limit.
         package static let upload = Options(rawValue: 128)
         /// Like `body`, up to `Limits.largeBodyBytesMax`.

@@ -44,6 +44,8 @@ package struct RoutedRequest: Sendable {
     var makeBaseURL: @Sendable () -> String = { "http://localhost" }
     /// Nil for a request that did not come over a connection.
     var connection: Connection?
+    /// The `Host` header.
+    var authority: String?
     /// Returns the next piece of the body, or nil at its end. See `Route.Options.upload`.
     var upload: @Sendable () async throws -> [UInt8]? = { nil }
 

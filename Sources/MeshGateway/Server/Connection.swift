@@ -14,13 +14,16 @@ final class Connection: Sendable {
     }
 
     let channel: any Channel
+    /// What serves its requests, also those in the frames of a WebSocket.
+    let service: RequestService
     /// Limits the wait for a request's body.
     let bodyAlarm: Alarm
     private let validityAlarm: Alarm
     private let listener: Connections
     private let state = Mutex(State())
 
-    init(_ channel: any Channel, of listener: Connections) {
+    init(_ channel: any Channel, of listener: Connections, service: RequestService) {
+        self.service = service
         self.channel = channel
         self.bodyAlarm = Alarm(on: channel)
         self.validityAlarm = Alarm(on: channel)

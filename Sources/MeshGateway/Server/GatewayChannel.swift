@@ -30,7 +30,7 @@ struct GatewayChannel: ServerChildChannel {
 
     @concurrent
     func handle(value: HTTP1Channel.Value, logger: Logger) async {
-        let connection = Connection(value.channel, of: self.connections)
+        let connection = Connection(value.channel, of: self.connections, service: self.service)
         // A connection without a slot must soon make room for the next health check.
         let alarm = connection.takeSlot() ? nil : Alarm(on: value.channel)
         alarm?.set(after: self.service.limits.spareConnectionTimeout) {

@@ -2,6 +2,7 @@ internal import FoundationEssentials
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import Logging
+internal import MeshAPI
 internal import MeshEngine
 internal import NIOCore
 
@@ -11,6 +12,10 @@ struct RequestService: Sendable {
     let limits: HTTPGateway.Limits
     let metrics: PrometheusRegistry
     let logger: Logger
+    /// For the requests that the clients' connections of this listener serve in tasks.
+    let framePlaces = Permits(Self.framesMax)
+
+    static let framesMax = 65_536
 
     /// What the peer is still sending when its answer is already gone; after that the connection is cut.
     private static let drainedBytesMax = 8 << 20

@@ -48,6 +48,7 @@ struct WebSocket: WorkerSocket {
         let pulse = Mutex(SocketPulse())
         let sent = Mutex<(bytes: Int, last: EventLoopFuture<Void>?)>((0, nil))
         let reader = Mutex(Reader())
+        let onShutdown = Mutex<(@Sendable () -> Void)?>(nil)
     }
 
     fileprivate struct Reader {
@@ -91,6 +92,9 @@ struct WebSocket: WorkerSocket {
 
     var pulse: SocketPulse { self.traffic.pulse.withLock { $0 } }
 
+    /// When the server stops, it calls `action` on the event loop instead of closing the connection at once.
+    func onShutdown(_ action: @escaping @Sendable () -> Void) { self.traffic.onShutdown.withLock { $0 = action } }
+
     func receive() async throws -> [[UInt8]] {
         var messages: [[UInt8]] = []
         defer { self.traffic.reader.withLock { $0 = Reader(queued: $0.queued - messages.count) } }
@@ -108,12 +112,20 @@ struct WebSocket: WorkerSocket {
         return try await self.receive()
     }
 
-    /// The event loop empties the queue, so a frame wakes no task. Cancelling the task closes the connection.
-    func send(from frames: MessageQueue) async throws {
+    func send(from frames: MessageQueue) async throws { try await self.send(from: frames, writeTimeout: nil) }
+
+    /// The event loop empties the queue, so a frame wakes no task. Cancelling the task closes the connection, and so
+    /// does a peer that takes longer than `writeTimeout` for one message.
+    func send(from frames: MessageQueue, writeTimeout: Duration?) async throws {
+        let alarm = Alarm(on: self.channel)
         let loop = self.handler.eventLoop
         let done = loop.makePromise(of: Void.self)
         loop.execute {
-            let pump = FramePump(frames, done: done) { self.handler.value.write(.text, $0) }
+            let pump = FramePump(frames, done: done) { message in
+                guard let writeTimeout else { return self.handler.value.write(.text, message) }
+                alarm.set(after: writeTimeout) { $0.close(promise: nil) }
+                return self.handler.value.write(.text, message).always { _ in alarm.clear() }
+            }
             let bound = NIOLoopBound(pump, eventLoop: loop)
             frames.observe { loop.execute { bound.value.run() } }
         }
@@ -141,7 +153,7 @@ struct WebSocket: WorkerSocket {
         }
     }
 
-    fileprivate func close() async {
+    func close() async {
         let loop = self.handler.eventLoop
         let overdue = loop.scheduleTask(in: Self.closeTimeout) { self.handler.value.close() }
         try? await self.traffic.sent.withLock { $0.last }?.get()
@@ -227,6 +239,7 @@ private final class WebSocketHandler: ChannelDuplexHandler {
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if event is ChannelShouldQuiesceEvent, let action = self.traffic.onShutdown.withLock({ $0 }) { return action() }
         if event is ChannelShouldQuiesceEvent || event as? ChannelEvent == .inputClosed { self.close() }
     }
 

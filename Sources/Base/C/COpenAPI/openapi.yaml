@@ -904,6 +904,12 @@ paths:
                 required: [workers]
                 properties: {workers: {type: array, items: {$ref: '#/components/schemas/Worker'}}}
         default: *error
+  /v1/connect:
+    get:
+      operationId: connect
+      tags: [Actors]
+      summary: Open a connection that carries many requests at a time.
+      responses: {'101': {description: A WebSocket.}, default: *error}
   /v1/workers/connect:
     get:
       operationId: connectWorker

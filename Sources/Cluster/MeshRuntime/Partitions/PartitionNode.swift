@@ -276,24 +276,6 @@ public final class PartitionNode: Sendable {
 
     // MARK: Requests and frames
 
-    /// - Parameter deadline: on the same clock as the configuration's.
-    func route(_ number: UInt64, _ letter: Letter, _ delivery: MessageRequest.Delivery, deadline: Instant) {
-        let partition = self.configuration.placement.partition(of: letter.path)
-        let isRead = self.hosted.kinds.onlyReads(letter)
-        let isMethodRead = isRead && self.hosted.kinds.methods(at: letter.path) != nil
-        self.surroundings.service(of: partition)?.route(
-            .request(
-                PartitionRouter.Request(
-                    number: number, partition: partition, letter: letter, delivery: delivery, deadline: deadline,
-                    isRead: isRead, isMethodRead: isMethodRead)), here: true)
-    }
-
-    /// Nobody waits for that request to the path any more.
-    func abandon(_ number: UInt64, to path: ActorPath) {
-        let partition = self.configuration.placement.partition(of: path)
-        self.surroundings.service(of: partition)?.route(.cancel(number))
-    }
-
     func leader(of path: ActorPath) -> NodeID? {
         let partition = self.configuration.placement.partition(of: path)
         return self.surroundings.service(of: partition)?.leader(of: partition)

@@ -44,12 +44,11 @@ final class PartitionService: ShardService {
 
     // MARK: Routing
 
-    /// - Parameter here: whoever calls may take the shard's turn, and holds no lock.
-    func route(_ input: PartitionRouter.Input, here: Bool = false) {
-        self.route(CollectionOfOne(input), here: here)
+    func route(_ input: PartitionRouter.Input, from source: RequestSource = .other) {
+        self.route(CollectionOfOne(input), from: source)
     }
 
-    private func route(_ inputs: some Collection<PartitionRouter.Input>, here: Bool = false) {
+    func route(_ inputs: some Collection<PartitionRouter.Input>, from source: RequestSource = .other) {
         guard !inputs.isEmpty else { return }
         let effects = self.state.withLock { state in
             let moment = self.clock()
@@ -60,8 +59,8 @@ final class PartitionService: ShardService {
             return effects
         }
         // What could not be sent goes back into the router, which then waits or asks somebody else.
-        let unsent = effects.compactMap { self.perform($0, here: here) }
-        if !unsent.isEmpty { self.route(unsent, here: here) }
+        let unsent = effects.compactMap { self.perform($0, from: source) }
+        if !unsent.isEmpty { self.route(unsent, from: source) }
     }
 
     private func arm(_ state: inout State, at moment: Moment) {
@@ -72,10 +71,10 @@ final class PartitionService: ShardService {
         self.executor.execute(at: due) { [weak self] in self?.route(.wake) }
     }
 
-    private func perform(_ effect: PartitionRouter.Effect, here: Bool) -> PartitionRouter.Input? {
+    private func perform(_ effect: PartitionRouter.Effect, from source: RequestSource) -> PartitionRouter.Input? {
         switch effect {
         case .submit(let request, let partition):
-            let isTaken = self.surroundings.submit(request, to: partition, from: here ? .client : .other)
+            let isTaken = self.surroundings.submit(request, to: partition, from: source)
             guard !isTaken, let number = request.number else { return nil }
             return .unsent(number)
         case .send(let frame, let number, let node):

@@ -4,8 +4,8 @@ internal import MeshCore
 enum RequestSource {
     /// A client's task, which holds no lock. It waits for the disk anyway, so it may take the turn and write the entry.
     case client
-    /// The reader of a peer's or a worker's socket, which holds no lock. It may take the turn of a lone request. It never
-    /// writes to the disk, because it has other sockets to read.
+    /// The reader of a peer's, a worker's or a client's socket, which holds no lock. It may take the turn of a lone
+    /// request. It never writes to the disk, because it has other sockets to read.
     case reader
     /// Any other thread leaves the turn to the shard's executor.
     case other

@@ -1,0 +1,229 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import Logging
+internal import MeshAPI
+internal import MeshCore
+internal import NIOCore
+internal import Synchronization
+
+/// Serves the requests of one client's WebSocket.
+///
+/// The calls and sends of one message go to the mesh together, on the event loop, and their answers come back as
+/// callbacks. Every other request gets a task, and takes the way of an HTTP request.
+final class ClientConnection: Sendable {
+    private typealias Job = @Sendable () async -> Void
+
+    private static let messageBytesMax = 2 << 20
+    /// The time that a stream has for its last events when the node stops.
+    private static let shutdownGrace = Duration.milliseconds(250)
+
+    private let opening: RoutedRequest
+    private let service: RequestService
+    private let open = Mutex(OpenRequests())
+    private let outbox = MessageQueue(bytesMax: 4 << 20)
+    /// Each job holds a place of the connection or of the listener, so the stream needs no limit of its own.
+    private let jobs = AsyncStream.makeStream(of: Job.self)
+
+    init(openedBy request: RoutedRequest, service: RequestService) {
+        self.opening = request
+        self.service = service
+    }
+
+    func serve(_ socket: WebSocket) async {
+        let limits = [
+            "window": OpenRequests.window, "waiting": OpenRequests.waitingMax, "body_bytes": FrameRequest.bodyBytesMax,
+        ]
+        self.outbox.append(JSON.encode(limits))
+        socket.onShutdown { [weak self] in
+            guard let self else { return }
+            self.jobs.continuation.yield { await self.stop() }
+        }
+        await withDiscardingTaskGroup { group in
+            group.addTask {
+                try? await socket.send(from: self.outbox, writeTimeout: self.service.limits.writeTimeout)
+                self.outbox.finish()
+                await socket.close()
+            }
+            group.addTask { await self.read(socket) }
+            for await job in self.jobs.stream { group.addTask { await job() } }
+        }
+    }
+
+    private func read(_ socket: WebSocket) async {
+        // While the client does not read its answers, this does not read its requests.
+        let dispatch: @Sendable ([UInt8]) -> [UInt8] = { message in
+            guard !self.outbox.isFull else { return message }
+            self.receive(message)
+            return []
+        }
+        while let messages = try? await socket.receive(dispatching: dispatch), !messages.isEmpty {
+            for message in messages where (try? await self.outbox.waitForRoom()) != nil { self.receive(message) }
+        }
+        self.outbox.finish()
+        for id in self.open.withLock({ $0.ids }) { self.cancel(id) }
+        self.jobs.continuation.finish()
+    }
+
+    private func receive(_ message: [UInt8]) {
+        guard message.count <= Self.messageBytesMax else {
+            return self.abort(MeshError(.tooLarge, "a message has more than \(Self.messageBytesMax) bytes"))
+        }
+        let lane = self.service.router.messageLane
+        let credential = lane?.current(self.opening.credential)
+        let start = ContinuousClock.now
+        var batch: [(id: UInt64, submission: Submission)] = []
+        defer { self.submit(batch) }
+        for line in message.split(separator: 0x0A) {
+            let frame: ClientFrame
+            do { frame = try ClientFrame(Array(line)) } catch { return self.abort(error) }
+            switch frame {
+            case .invalid(let id, let error): self.outbox.append(ResponseFrame.failure(id, error))
+            case .read(let id, let frames):
+                if case .task(let exchange) = self.open.withLock({ $0[id] }) { exchange.confirm(frames: frames) }
+            case .cancel(let id):
+                // Only a call that has been submitted can be abandoned.
+                self.submit(exchange(&batch, with: []))
+                self.cancel(id)
+            case .request(let id, let request):
+                guard self.open.withLock({ $0[id] == nil }) else {
+                    return self.abort(MeshError(.invalidArgument, "the id \(id) is that of an open request"))
+                }
+                guard let admitted = credential.flatMap({ lane?.admit(request, from: $0) }) else {
+                    self.route(request, as: id)
+                    continue
+                }
+                guard self.take(id, request, heldBy: .mesh(admitted.message.path, number: nil)) else { continue }
+                batch.append((id, self.submission(of: admitted, as: id, since: start)))
+            }
+        }
+    }
+
+    /// False if the request has been refused.
+    private func take(_ id: UInt64, _ request: FrameRequest, heldBy holder: OpenRequests.Holder) -> Bool {
+        guard let refusal = self.open.withLock({ $0.open(id, request, heldBy: holder) }) else { return true }
+        self.outbox.append(ResponseFrame.failure(id, refusal))
+        return false
+    }
+
+    // MARK: Calls and sends
+
+    private func submit(_ batch: [(id: UInt64, submission: Submission)]) {
+        guard !batch.isEmpty, let lane = self.service.router.messageLane else { return }
+        let numbers = lane.intake.submit(batch.map(\.submission))
+        self.open.withLock { open in
+            for ((id, submission), number) in zip(batch, numbers) where submission.isCall {
+                if case .mesh(let path, _) = open[id] { open[id] = .mesh(path, number: number) }
+            }
+        }
+    }
+
+    private func submission(of admitted: MessageLane.Admitted, as id: UInt64, since start: ContinuousClock.Instant)
+        -> Submission
+    {
+        let answer = MessageAnswer(to: admitted.message, isCall: admitted.isCall)
+        let metrics = RequestMetrics(registry: self.service.metrics)
+        return Submission(admitted.message, isCall: admitted.isCall) { result in
+            if case .succeeded(let reply) = result, reply.body.count <= ResponseFrame.partBytesMax, !self.outbox.isFull
+            {
+                let (headers, body) = answer.parts(of: reply)
+                metrics.record(answer.label, status: answer.status.code, since: start)
+                return self.end(id, with: ResponseFrame.whole(id, status: answer.status, headers: headers, body: body))
+            }
+            let exchange = FrameExchange()
+            let isOpen = self.open.withLock { open in
+                open[id] = .task(exchange)
+                return open[id] != nil
+            }
+            guard isOpen else { return }
+            self.respond(as: id, in: exchange) {
+                let response: Response
+                do {
+                    switch result {
+                    case .succeeded(let reply): response = answer.response(with: reply)
+                    case .unfinished(let finish): response = answer.response(with: try await finish())
+                    }
+                } catch { response = HTTPFailure(unexpected: error).response }
+                metrics.record(answer.label, status: response.status.code, since: start)
+                return response
+            }
+        }
+    }
+
+    // MARK: Other requests
+
+    private func route(_ frame: FrameRequest, as id: UInt64) {
+        guard let permit = self.service.framePlaces.take() else {
+            let refusal = MeshError(
+                .overloaded, "this listener has \(RequestService.framesMax) open requests, which is its limit",
+                hint: "retry later, or ask another node", retryAfter: .seconds(1))
+            return self.outbox.append(ResponseFrame.failure(id, refusal))
+        }
+        let exchange = FrameExchange()
+        guard self.take(id, frame, heldBy: .task(exchange)) else { return }
+        self.respond(as: id, in: exchange, holding: permit) {
+            var head = HTTPRequest(
+                method: frame.method, scheme: "http", authority: self.opening.authority, path: frame.target,
+                headerFields: frame.headers)
+            for name in [.authorization, .namespace, .forwardedProto] as [HTTPField.Name] {
+                head.headerFields[name] = self.opening.headers[name]
+            }
+            head.headerFields[.contentLength] = String(frame.body.count)
+            let request = Request(head: head, body: RequestBody(buffer: ByteBuffer(bytes: frame.body)))
+            do {
+                let response = try await self.service.router.respond(
+                    to: request, Exchange(request, on: nil, frame: exchange, logger: self.service.logger))
+                return frame.method == .head ? Response(status: response.status, headers: response.headers) : response
+            } catch { return HTTPFailure(unexpected: error).response }
+        }
+    }
+
+    private func respond(
+        as id: UInt64, in exchange: FrameExchange, holding permit: Permits.Permit? = nil,
+        with response: @escaping @Sendable () async -> Response
+    ) {
+        self.jobs.continuation.yield {
+            await exchange.run {
+                let last = await FrameWriter.write(
+                    await response(), as: id, of: exchange, to: self.outbox, timeout: self.service.limits.writeTimeout)
+                self.end(id, with: last)
+            }
+            permit?.release()
+        }
+    }
+
+    // MARK: Ending
+
+    /// The place is free before the client hears of it, since the client then uses it again.
+    private func end(_ id: UInt64, with frame: [UInt8]) {
+        let isLast = self.open.withLock { open in
+            if open.close(id) != nil { self.outbox.append(frame) }
+            return open.isStopping && open.isEmpty
+        }
+        if isLast { self.outbox.finish() }
+    }
+
+    private func cancel(_ id: UInt64) {
+        let (holder, isLast) = self.open.withLock { ($0.close(id), $0.isStopping && $0.isEmpty) }
+        switch holder {
+        case .mesh(let path, let number?): self.service.router.messageLane?.intake.abandon(number, to: path)
+        case .task(let exchange): exchange.hangUp()
+        case .mesh, nil: break
+        }
+        if isLast { self.outbox.finish() }
+    }
+
+    private func abort(_ error: MeshError) {
+        self.outbox.append(HTTPFailure(error).body)
+        self.outbox.finish()
+    }
+
+    /// Ends the streams, and the connection after its other requests. The server limits how long that may take.
+    private func stop() async {
+        self.open.withLock { $0.isStopping = true }
+        while !self.open.withLock({ $0.isEmpty }), (try? await Task.sleep(for: Self.shutdownGrace)) != nil {
+            for case .task(let exchange)? in self.open.withLock({ open in open.ids.map { open[$0] } })
+            where exchange.isStreaming { exchange.hangUp() }
+        }
+        self.outbox.finish()
+    }
+}

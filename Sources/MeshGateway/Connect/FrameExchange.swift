@@ -1,0 +1,67 @@
+internal import MeshAPI
+internal import MeshCore
+internal import Synchronization
+
+/// A request of a client's connection that a task serves. It is to that task what a `Connection` is to an HTTP request.
+final class FrameExchange: Sendable {
+    private struct State {
+        var task: Task<Void, Never>?
+        var isHungUp = false
+        var cancelsOnHangUp = false
+        var isStreaming = false
+        var unconfirmed = 0
+    }
+
+    private static let unconfirmedMax = 16
+
+    private let state = Mutex(State())
+    private let confirmations = Signal(period: .seconds(1))
+
+    var isHungUp: Bool { self.state.withLock { $0.isHungUp } }
+    /// Whether the response is a stream of events, which has no end of its own.
+    var isStreaming: Bool { self.state.withLock { $0.isStreaming } }
+
+    /// Runs `serve`, and cancels it when the client hangs up after `allowCancellation`.
+    func run(_ serve: @escaping @Sendable () async -> Void) async {
+        let task = Task { await serve() }
+        self.update { $0.task = task }
+        await withTaskCancellationHandler {
+            await task.value
+        } onCancel: {
+            task.cancel()
+        }
+    }
+
+    func allowCancellation() { self.update { $0.cancelsOnHangUp = true } }
+    func beginStream() { self.update { $0.isStreaming = true } }
+    func hangUp() { self.update { $0.isHungUp = true } }
+
+    func confirm(frames: Int) {
+        self.state.withLock { $0.unconfirmed -= min(frames, $0.unconfirmed) }
+        self.confirmations.fire()
+    }
+
+    /// Waits until the client has room for another part of the body, and counts that part.
+    func reservePart(within timeout: Duration) async throws {
+        let deadline = ContinuousClock.now + timeout
+        while .now < deadline {
+            let version = self.confirmations.version
+            let hasRoom = self.state.withLock { state in
+                guard state.unconfirmed < Self.unconfirmedMax else { return false }
+                state.unconfirmed += 1
+                return true
+            }
+            if hasRoom { return }
+            try await self.confirmations.wait(after: version)
+        }
+        throw MeshError(.deadlineExceeded, "the client has read nothing for \(timeout)")
+    }
+
+    private func update(_ change: (inout State) -> Void) {
+        let abandoned = self.state.withLock { state in
+            change(&state)
+            return state.isHungUp && state.cancelsOnHangUp ? state.task : nil
+        }
+        abandoned?.cancel()
+    }
+}
