@@ -48,7 +48,6 @@ struct WebSocket: WorkerSocket {
         let pulse = Mutex(SocketPulse())
         let sent = Mutex<(bytes: Int, last: EventLoopFuture<Void>?)>((0, nil))
         let reader = Mutex(Reader())
-        let onShutdown = Mutex<(@Sendable () -> Void)?>(nil)
     }
 
     fileprivate struct Reader {
@@ -56,6 +55,7 @@ struct WebSocket: WorkerSocket {
         var dispatch: (@Sendable ([UInt8]) -> [UInt8])?
         /// The messages that the reader has not received.
         var queued = 0
+        var onShutdown: (@Sendable () -> Void)?
     }
 
     private static let messageBytesMax = 40 << 20
@@ -93,11 +93,15 @@ struct WebSocket: WorkerSocket {
     var pulse: SocketPulse { self.traffic.pulse.withLock { $0 } }
 
     /// When the server stops, it calls `action` on the event loop instead of closing the connection at once.
-    func onShutdown(_ action: @escaping @Sendable () -> Void) { self.traffic.onShutdown.withLock { $0 = action } }
+    func onShutdown(_ action: @escaping @Sendable () -> Void) {
+        self.traffic.reader.withLock { $0.onShutdown = action }
+    }
 
     func receive() async throws -> [[UInt8]] {
         var messages: [[UInt8]] = []
-        defer { self.traffic.reader.withLock { $0 = Reader(queued: $0.queued - messages.count) } }
+        defer {
+            self.traffic.reader.withLock { $0 = Reader(queued: $0.queued - messages.count, onShutdown: $0.onShutdown) }
+        }
         messages = try await self.inbox.receive()
         let added = messages.reduce(0) { $0 + $1.count + 1 }
         if self.traffic.received.add(added, ordering: .relaxed).newValue >= Self.trafficBytesMax {
@@ -239,7 +243,9 @@ private final class WebSocketHandler: ChannelDuplexHandler {
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        if event is ChannelShouldQuiesceEvent, let action = self.traffic.onShutdown.withLock({ $0 }) { return action() }
+        if event is ChannelShouldQuiesceEvent, let action = self.traffic.reader.withLock({ $0.onShutdown }) {
+            return action()
+        }
         if event is ChannelShouldQuiesceEvent || event as? ChannelEvent == .inputClosed { self.close() }
     }
 
