@@ -46,11 +46,14 @@ package final class NodeAPI: Sendable {
     /// The limit on silence belongs to a whole `HTTPClient`, and a request may wait much longer than a stream.
     private let requests: HTTPClient
     private let streams: HTTPClient
+    package let carrier: (any RequestCarrier)?
 
     /// It connects only when it is used. A stream fails once the node has sent nothing for `silenceMax`.
     package init(
-        _ address: NodeAddress, silenceMax: Duration? = NodeAPI.silenceDefault, connectTimeout: Duration = .seconds(3)
+        _ address: NodeAddress, silenceMax: Duration? = NodeAPI.silenceDefault, connectTimeout: Duration = .seconds(3),
+        carrier: (any RequestCarrier)? = nil
     ) {
+        self.carrier = carrier
         self.address = address
         self.silenceMax = silenceMax ?? Self.timeoutMax
         self.connectTimeout = connectTimeout
@@ -77,14 +80,20 @@ package final class NodeAPI: Sendable {
 
     /// Returns a successful response, whose head must arrive within `timeout`.
     package func send(_ request: Request, timeout: Duration) async throws -> Answer {
-        let answer = try await self.answer(self.execute(request, on: self.requests, timeout: timeout))
+        let answer =
+            if let response = try await self.carrier?.open(request, timeout: timeout) {
+                try await response.answer()
+            } else {
+                try await self.answer(self.execute(request, on: self.requests, timeout: timeout))
+            }
         guard 200..<300 ~= answer.status.code else { throw NodeFailure.refused(answer) }
         return answer
     }
 
     /// Returns a response of any status, before its body has arrived.
     package func open(_ request: Request) async throws -> NodeResponse {
-        NodeResponse(try await self.execute(request, on: self.streams, timeout: self.silenceMax), from: self)
+        if let response = try await self.carrier?.open(request, timeout: self.silenceMax) { return response }
+        return NodeResponse(try await self.execute(request, on: self.streams, timeout: self.silenceMax), from: self)
     }
 
     /// Returns a successful response, before its body has arrived.
@@ -100,7 +109,7 @@ package final class NodeAPI: Sendable {
         return try await self.stream(Request("GET", path, headers: headers)).events(after: position)
     }
 
-    func answer(_ response: HTTPClientResponse) async throws -> Answer {
+    private func answer(_ response: HTTPClientResponse) async throws -> Answer {
         do {
             let body = try await withTimeout(Self.bodyTimeout, throwing: NodeFailure.silent(Self.bodyTimeout)) {
                 try await response.body.collect(upTo: Self.answerBytesMax)

@@ -5,18 +5,36 @@ package import NIOHTTP1
 
 /// A response whose body is read once, in one of three ways. Releasing it before the end closes its connection.
 package final class NodeResponse {
-    private let response: HTTPClientResponse
-    /// Keeps the connection open.
-    private let node: NodeAPI
-    private var pieces: HTTPClientResponse.Body.AsyncIterator?
+    package let status: HTTPResponseStatus
+    package let headers: HTTPHeaders
+    private let piece: () async throws -> [UInt8]?
 
-    init(_ response: HTTPClientResponse, from node: NodeAPI) { (self.response, self.node) = (response, node) }
+    /// - Parameter piece: returns the next piece of the body, or nil at its end.
+    package init(status: HTTPResponseStatus, headers: HTTPHeaders, piece: @escaping () async throws -> [UInt8]?) {
+        (self.status, self.headers, self.piece) = (status, headers, piece)
+    }
 
-    package var status: HTTPResponseStatus { self.response.status }
-    package var headers: HTTPHeaders { self.response.headers }
+    /// It holds `node`, which keeps the connection open.
+    convenience init(_ response: HTTPClientResponse, from node: NodeAPI) {
+        var unread = Optional(response.body.makeAsyncIterator())
+        self.init(status: response.status, headers: response.headers) {
+            var pieces = unread.take()
+            defer { unread = pieces }
+            do { return try await pieces?.next(isolation: #isolation).map { Array(buffer: $0) } } catch {
+                throw NodeAPI.failure(error, timeout: node.silenceMax, wasConnected: true)
+            }
+        }
+    }
 
     /// The whole body.
-    package func answer() async throws -> NodeAPI.Answer { try await self.node.answer(self.response) }
+    package func answer() async throws -> NodeAPI.Answer {
+        var body: [UInt8] = []
+        while let piece = try await self.next() {
+            body += piece
+            guard body.count <= NodeAPI.answerBytesMax else { throw NodeFailure.answerTooLarge }
+        }
+        return NodeAPI.Answer(status: self.status, headers: self.headers, body: body)
+    }
 
     /// The body as server-sent events.
     package func events(after position: String = "") -> NodeEvents {
@@ -24,13 +42,7 @@ package final class NodeResponse {
     }
 
     /// The next piece of the body, or nil at its end.
-    package func next() async throws -> [UInt8]? {
-        var pieces = self.pieces.take() ?? self.response.body.makeAsyncIterator()
-        defer { self.pieces = pieces }
-        do { return try await pieces.next(isolation: #isolation).map { Array(buffer: $0) } } catch {
-            throw NodeAPI.failure(error, timeout: self.node.silenceMax, wasConnected: true)
-        }
-    }
+    package func next() async throws -> [UInt8]? { try await self.piece() }
 }
 
 /// The server-sent events of a response.

@@ -4,7 +4,7 @@ internal import MeshClient
 internal import MeshRuns
 internal import NIOHTTP1
 
-// Requests with an idempotency key: the caller's, a derived one, or a random one.
+// Requests with an idempotency key: the caller's, a derived one, a slot's, or a random one.
 extension NodeClient {
     /// An actor chooses the code of its refusal, so the code must not be taken for one of the node's.
     private struct Refused: Error { let error: AgentError }
@@ -20,9 +20,23 @@ extension NodeClient {
     ///   - request: a POST without the key.
     ///   - given: the caller's key.
     ///   - timeout: how long a call of an actor waits for its reply.
-    ///   - prefix: gives the start of a random key.
+    ///   - prefix: gives the start of a run's random key. A message to an actor gets the key of a slot.
     func sendOnce(
         _ request: NodeAPI.Request, key given: String?, timeout: Duration? = nil, prefix: () async -> String = { "" }
+    ) async throws -> NodeAPI.Answer {
+        try await self.window.holding(
+            request.path, bodyBytes: request.body?.count ?? 0,
+            isOverHTTP: (self.failover.current.carrier as? NodeLink)?.isRefused == true,
+            timeout: timeout ?? Self.retryTime
+        ) { waited in
+            try await self.sendWithRoom(
+                request, key: given, timeout: timeout.map { max($0 - waited, min($0, .milliseconds(1))) },
+                prefix: prefix)
+        }
+    }
+
+    private func sendWithRoom(
+        _ request: NodeAPI.Request, key given: String?, timeout: Duration?, prefix: () async -> String
     ) async throws -> NodeAPI.Answer {
         let keys = given == nil ? DerivedKeys.current : nil
         let delay = request.headers.first { $0.0 == Self.delayHeader }?.1 ?? ""
@@ -30,7 +44,9 @@ extension NodeClient {
         var (left, consumed) = (timeout, 0)
         while true {
             let derived = keys?.take(path: request.path, delay: delay, body: request.body ?? [])
-            var key = given ?? derived?.text
+            let slot =
+                given == nil && derived == nil && !request.path.hasPrefix("/v1/agents/") ? self.slots.take() : nil
+            var key = given ?? derived?.text ?? slot?.key
             if key == nil { key = await prefix() + UUID().uuidString }
             var keyed = request
             keyed.headers.append(try Self.idempotency(key))
@@ -51,9 +67,11 @@ extension NodeClient {
                 {
                     keys?.noteStart(of: run, with: derived)
                 }
+                if let slot { self.slots.giveBack(slot) }
                 return answer
             } catch let refused as Refused {
                 if let derived { keys?.noteFailure(of: derived) }
+                if let slot { self.slots.giveBack(slot) }
                 throw refused.error
             } catch var error as AgentError {
                 if error.code == "deadline_exceeded" || error.has(.connectionFailed) {

@@ -17,11 +17,14 @@ public final class NodeClient: Sendable {
     static let retryTime = Duration.seconds(30)
 
     let failover: Failover
+    let window = CallWindow()
+    let slots = KeySlots()
     private let prefixes = KeyPrefixes()
 
-    /// Creates a client. It connects only when it is used, and reuses its connections.
+    /// Creates a client. It connects only when it is used, and all its requests to a node share one connection.
     public init(nodes: Nodes = .environment) throws(AgentError) {
-        self.failover = Failover(try nodes.resolve().map { NodeAPI($0, connectTimeout: .seconds(5)) }) { cause, node in
+        let apis = try nodes.resolve().map { NodeAPI($0, connectTimeout: .seconds(5), carrier: NodeLink(to: $0)) }
+        self.failover = Failover(apis) { cause, node in
             guard let failure = cause as? NodeFailure else { return (cause, nil) }
             let error = AgentError(failure, at: node.address)
             if case .unreachable = failure { return (error, .unreachable) }

@@ -18,32 +18,38 @@ final class WebSocket: Sendable {
     /// Returns once the node has accepted the upgrade, and throws the node's error if it refuses.
     init(to address: NodeAddress, path: String) async throws {
         let listener = Listener(address: address)
-        let client = WebSocketClient(
-            messageBytesMax: Self.messageBytesMax, silenceMax: NodeAPI.silenceDefault, listener: listener)
-        do {
-            let tls = try address.tls.map { try NIOSSLContext(configuration: $0) }
-            let bootstrap = ClientBootstrap(group: .singletonMultiThreadedEventLoopGroup).connectTimeout(.seconds(5))
-                .channelInitializer { channel in
-                    channel.eventLoop.makeCompletedFuture {
-                        if let tls, case .host(let host, _, _) = address.place {
-                            try WebSocketClient.secure(channel, with: tls, for: host)
-                        }
-                        try client.configure(channel)
-                    }
-                }
-            self.channel =
-                switch address.place {
-                case .socket(let path): try await bootstrap.connect(unixDomainSocketPath: path).get()
-                case .host(let host, let port, _): try await bootstrap.connect(host: host, port: port).get()
-                }
-        } catch { throw AgentError(.unreachable(error), at: address) }
+        do { self.channel = try await Self.connect(to: address, listener: listener) } catch {
+            throw AgentError(.unreachable(error), at: address)
+        }
         self.address = address
         self.messages = listener.messages
+        Self.upgrade(self.channel, to: path, at: address)
+        _ = try await listener.handshake.take()
+    }
 
+    static func connect(to address: NodeAddress, listener: any WebSocketListener) async throws -> any Channel {
+        let client = WebSocketClient(
+            messageBytesMax: Self.messageBytesMax, silenceMax: NodeAPI.silenceDefault, listener: listener)
+        let tls = try address.tls.map { try NIOSSLContext(configuration: $0) }
+        let bootstrap = ClientBootstrap(group: .singletonMultiThreadedEventLoopGroup).connectTimeout(.seconds(5))
+            .channelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture {
+                    if let tls, case .host(let host, _, _) = address.place {
+                        try WebSocketClient.secure(channel, with: tls, for: host)
+                    }
+                    try client.configure(channel)
+                }
+            }
+        return switch address.place {
+        case .socket(let path): try await bootstrap.connect(unixDomainSocketPath: path).get()
+        case .host(let host, let port, _): try await bootstrap.connect(host: host, port: port).get()
+        }
+    }
+
+    static func upgrade(_ channel: any Channel, to path: String, at address: NodeAddress) {
         var headers: HTTPHeaders = ["Host": address.authority]
         if let token = address.token { headers.add(name: "Authorization", value: "Bearer \(token)") }
-        WebSocketClient.request(path, headers: headers, on: self.channel)
-        _ = try await listener.handshake.take()
+        WebSocketClient.request(path, headers: headers, on: channel)
     }
 
     func close() { self.channel.close(promise: nil) }
