@@ -1,5 +1,7 @@
 """The loads of scripts/bench actors, and what a system must offer to take them."""
 
+from __future__ import annotations
+
 import asyncio
 import collections
 import random
@@ -38,6 +40,9 @@ class Counters(ABC):
         """The sends that are not handled yet."""
         return 0
 
+    async def tune(self, load: Load) -> None:  # noqa: B027
+        """Chooses the system's best settings for the load that follows."""
+
     async def stored(self) -> dict[int, int]:
         return {key: await self.read(key) for key in self.expected}
 
@@ -75,6 +80,7 @@ async def read(counters: Counters, key: int) -> None:
 LOADS = {
     "one": Load("one caller", add, callers=1),
     "spread": Load(f"{CALLERS} callers, {ACTORS:,} actors", add),
+    "crowd": Load(f"1,000 callers, {ACTORS:,} actors", add, callers=1000),
     "hot": Load(f"{CALLERS} callers, one actor", add, is_hot=True),
     "sends": Load("sends, until handled", send),
     "one-reads": Load("reads, one caller", read, callers=1),

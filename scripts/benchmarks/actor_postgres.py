@@ -1,13 +1,17 @@
 """The counters of scripts/bench actors as rows of PostgreSQL, with two standbys of which one must confirm a commit."""
 
+import asyncio
 import contextlib
+import sys
 from collections.abc import AsyncIterator
 
 import asyncpg
 
-from actor_loads import CALLERS, HOT, Counters
+from actor_loads import CALLERS, HOT, Counters, Load, apply_load
 from meshlocal import PATIENCE
 from peer_servers import postgres
+
+CONNECTIONS = (2, 4, 8, 16, 32, CALLERS)
 
 
 class Rows(Counters):
@@ -15,13 +19,28 @@ class Rows(Counters):
         super().__init__("postgres")
         # The pool of asyncpg would add a round trip to each query.
         self.idle: list[asyncpg.Connection] = []
+        self.room = asyncio.Semaphore(CALLERS)
+        self.best: dict[Load, int] = {}
+
+    async def tune(self, load: Load) -> None:
+        """More connections than it can use make PostgreSQL slower, so each load gets its own best number."""
+        if load.callers > 1 and load not in self.best:
+            rates = {}
+            for count in CONNECTIONS:
+                self.room = asyncio.Semaphore(count)
+                speed = await apply_load(self, load, 1)
+                rates[count] = speed.calls / speed.seconds
+            self.best[load] = max(rates, key=lambda count: rates[count])
+            print(f"postgres is fastest with {self.best[load]} connections: {load.label}", file=sys.stderr)
+        self.room = asyncio.Semaphore(self.best.get(load, 1))
 
     async def query(self, text: str, key: int) -> int:
-        connection = self.idle.pop()
-        try:
-            return int(await connection.fetchval(text, key))
-        finally:
-            self.idle.append(connection)
+        async with self.room:
+            connection = self.idle.pop()
+            try:
+                return int(await connection.fetchval(text, key))
+            finally:
+                self.idle.append(connection)
 
     async def add(self, key: int) -> int:
         return await self.query("UPDATE counters SET value = value + 1 WHERE key = $1 RETURNING value", key)

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from actor_loads import LOADS, Counters, Speed, apply_load, wait_handled
 from actor_table import Row
 
-TO_POSTGRES = {"one": 0.45, "spread": 0.45, "hot": 3, "sends": 0.5}
+TO_POSTGRES = {"one": 0.4, "spread": 0.5, "crowd": 0.8, "hot": 8, "sends": 0.8, "spread-reads": 0.4}
 READS_TO_WRITES = 2
 
 Rounds = dict[str, list[Speed]]
@@ -44,6 +44,7 @@ async def speed(systems: Sequence[Counters], loads: Sequence[str], repeat: int, 
         print(f"round {number + 1} of {repeat}", file=sys.stderr, flush=True)
         for load in loads:
             for counters in systems[:: -1 if number % 2 else 1]:
+                await counters.tune(LOADS[load])
                 found[load][counters.name].append(await apply_load(counters, LOADS[load], seconds))
                 await wait_handled(counters)
     return [row for load in loads for row in rows_of(load, found)]

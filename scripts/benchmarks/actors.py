@@ -4,7 +4,8 @@ Each system syncs two of three copies before it answers a write. Every counter i
 
   python, typescript   a class with methods, in one worker
   builtin              /meshnode/counter, which shows the speed of the log without a worker
-  postgres             UPDATE ... RETURNING. It has no mailbox, so a send is a call.
+  postgres             UPDATE ... RETURNING. It has no mailbox, so a send is a call. Each load first tries 2 to 64
+                       connections, and then uses the fastest number.
   jetstream            a work queue, a Python consumer, and a conditional update of a key
 
 The parts:
