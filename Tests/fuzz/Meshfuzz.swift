@@ -12,6 +12,7 @@ struct FuzzTarget: Sendable {
         FuzzTarget(name: "frames", run: fuzzFrames),
         FuzzTarget(name: "documents", run: fuzzDocuments),
         FuzzTarget(name: "http", run: fuzzHTTP),
+        FuzzTarget(name: "connections", run: fuzzConnections),
         FuzzTarget(name: "commands", run: fuzzCommands),
         FuzzTarget(name: "pushes", run: fuzzPushes),
         FuzzTarget(name: "tickets", run: fuzzTickets),

@@ -36,6 +36,7 @@ TABLE = {
     """,
     ROLES: """
         GET /v1/whoami
+        GET /v1/connect
         GET /v1/runs
         GET /v1/runs/{id}
     """,
