@@ -47,7 +47,8 @@ struct RequestService: Sendable {
         }
         var response = request.method == .head ? answer.createHeadResponse() : answer
         response.headers[.date] = httpDate(secondsSince1970: Int(Date.now.timeIntervalSince1970))
-        let isLast = !exchange.body.isFinished || !connection.hasSlot
+        // The parser reads nothing after a request for an upgrade, even if that is refused.
+        let isLast = !exchange.body.isFinished || !connection.hasSlot || request.headers.contains(.upgrade)
         if isLast { response.headers[.connection] = "close" }
         connection.cancelsOnHangUp = true
         try await self.write(response, writer, connection.channel)

@@ -10,7 +10,7 @@ import sys
 from websockets.exceptions import ConnectionClosed, InvalidStatus
 from websockets.sync.client import connect
 
-from access_support import AccessCase
+from access_support import WEBSOCKET, AccessCase
 from support import PATIENCE, wait_until
 
 # Answers once the file that the message names exists.
@@ -159,6 +159,10 @@ class Requests(ConnectionCase):
             self.assertEqual(waiting["status"], 200)
             frames.send({"id": ids[0], "cancel": True})
             self.assertEqual(frames.ask(echo)[0]["status"], 200)
+
+    def test_a_refused_upgrade_closes_its_connection(self):
+        response = self.fetch("wrong", "GET", "/v1/connect", status=401, headers=WEBSOCKET)
+        self.assertEqual(response.headers["Connection"], "close")
 
     def test_a_wrong_frame_is_refused_with_its_cause(self):
         get = {"method": "GET", "path": "/v1/whoami"}
