@@ -10,6 +10,8 @@ struct MessageOrder: Sendable {
     var deadline: Instant
     /// The id that a method sees, if that is not the message's.
     var visibleID: MessageID?
+    /// The client's idempotency key.
+    var key: String?
 
     /// The router says more than that time is up, and a moment later.
     var waitLimit: Instant { self.deadline + .milliseconds(500) }

@@ -37,6 +37,11 @@ func define(_ definition: JSONValue) -> any Agent {
 }
 
 let environment = ProcessInfo.processInfo.environment
+if let plan = environment["PLAN"] {
+    let calls = try JSONDecoder().decode(PlannedCalls.self, from: Data(contentsOf: URL(fileURLWithPath: plan)))
+    FileHandle.standardOutput.write(try JSONEncoder().encode(await calls.follow()))
+    exit(0)
+}
 let file = try environment["AGENTS"].map { try Data(contentsOf: URL(fileURLWithPath: $0)) }
 let definitions = try file.map { try JSONDecoder().decode([JSONValue].self, from: $0) } ?? []
 // In Swift, a policy belongs to a worker and not to an agent.

@@ -1,0 +1,49 @@
+import Testing
+
+@testable import Mesh
+
+@Suite("A client's window and slots", .timeLimit(.minutes(3)))
+struct CallWindowTests {
+    private let window = CallWindow()
+
+    private func call(_ actor: String, timeout: Duration = .seconds(120), _ body: () async throws -> Void = {})
+        async throws
+    {
+        try await self.window.holding("/v1/call\(actor)?method=m", bodyBytes: 0, isOverHTTP: false, timeout: timeout) {
+            _ in try await body()
+        }
+    }
+
+    @Test("calls that wait for one actor or one type leave room for others", arguments: [1, 2_000])
+    func fairness(actors: Int) async throws {
+        let (open, share) = (Shared(0), actors == 1 ? 512 : 1_536)
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            for number in 0..<2_100 {
+                group.addTask {
+                    try await self.call("/stuck/\(number % actors)") {
+                        open.change { $0 += 1 }
+                        try await Task.sleep(for: .seconds(120))
+                    }
+                }
+            }
+            try await eventually("the stuck calls have their share") { open.value >= share }
+            try await self.call("/other/0")
+            #expect(await code { try await self.call("/stuck/0", timeout: .milliseconds(1)) } == "deadline_exceeded")
+            #expect(open.value == share)
+            group.cancelAll()
+        }
+        // A call that takes a quarter of the window gets it only if every canceled one has given its places back.
+        try await self.window.holding("/v1/call/stuck/0", bodyBytes: 1 << 30, isOverHTTP: false, timeout: .zero) { _ in
+        }
+    }
+
+    @Test("only a slot that was given back is used again, with its next number")
+    func slots() {
+        let slots = KeySlots()
+        let (unanswered, answered) = (slots.take(), slots.take())
+        slots.giveBack(answered)
+        let keys = [unanswered, answered, slots.take(), slots.take()].map(\.key)
+        #expect(keys.map { $0.dropFirst(33) } == [".0.1", ".1.1", ".1.2", ".2.1"])
+        #expect(Set(keys.map { $0.prefix(33) }).count == 1)
+    }
+}
