@@ -263,6 +263,7 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-nio-ssl", exact: "2.37.6"),
     ],
     targets: [
+        .systemLibrary(name: "CXXHash", path: "Sources/Base/C/CXXHash", providers: [.apt(["libxxhash-dev"])]),
         .systemLibrary(
             name: "CSodium", path: "Sources/Base/C/CSodium", pkgConfig: "libsodium",
             providers: [.apt(["libsodium-dev"])]),
@@ -300,7 +301,7 @@ let package = Package(
         module("MeshSupport"),
         module("MeshClient", ["MeshSupport", httpClient, http1, tls, webSocket] + nio),
         module("MeshTransport", ["MeshMembership", "CDatagrams", "CSodium", "CLZ4", logging, metrics] + nio),
-        module("MeshStorage", ["MeshRaft", "CRocksDB", logging, metrics] + collections),
+        module("MeshStorage", ["MeshRaft", "CRocksDB", "CXXHash", logging, metrics] + collections),
         module("MeshAPI", ["MeshPlacement", logging] + collections),
         module("MeshDocuments", ["MeshAPI", "MeshCore", "CYAML", "CPCRE2"]),
         module("MeshRuntime", ["MeshAPI", "MeshCore", logging, metrics] + collections),

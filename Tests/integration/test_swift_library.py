@@ -79,7 +79,7 @@ class SwiftExample(MeshCase):
         self.assertEqual(self.output(self.spawn()), "4 words\n")
         libraries = run("ldd", PROGRAM)
         self.assertIn("libswiftCore", libraries)
-        for name in "rocksdb", "sodium", "lz4":
+        for name in "rocksdb", "sodium", "lz4", "xxhash":
             self.assertNotIn(name, libraries)
         modules = {path.stem for path in (PROGRAM.parent / "Modules").glob("Mesh*.swiftmodule")}
         parts = "", "Actors", "Runs", "Documents", "API", "Core", "Client", "Support"
