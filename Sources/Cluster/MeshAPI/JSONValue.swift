@@ -1,6 +1,7 @@
 /// Any JSON value, with its numbers and the order of its keys as they were written.
 ///
-/// Equality ignores both: `1.0` equals `1`. The library's users see `Mesh.JSONValue` instead, which keeps neither.
+/// Equality ignores both: `1.0` equals `1`. Strings are equal only if their bytes are. The library's users see
+/// `Mesh.JSONValue` instead, which keeps neither digits nor order.
 public enum JSONValue: Sendable {
     /// `null`.
     case null
@@ -97,7 +98,7 @@ extension JSONValue: Hashable {
         switch (left, right) {
         case (.null, .null): true
         case (.bool(let left), .bool(let right)): left == right
-        case (.string(let left), .string(let right)): left == right
+        case (.string(let left), .string(let right)): left.hasSameBytes(as: right)
         case (.array(let left), .array(let right)): left == right
         case (.object(let left), .object(let right)): left == right
         default: left.quantity.map { $0 == right.quantity } ?? false

@@ -9,6 +9,7 @@ package enum PlantedBug: String, Sendable {
     case sharedAnswer = "shared_answer"
     case assumedUndo = "assumed_undo"
     case ignoredUndo = "ignored_undo"
+    case searchByCharacters = "search_by_characters"
     case sameStatus = "same_status"
     case clearDirectory = "clear_directory"
     case canceledFiles = "canceled_files"

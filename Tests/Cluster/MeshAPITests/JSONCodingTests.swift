@@ -82,13 +82,13 @@ import Testing
                 == outcome { try JSONDecoder().decode(Order.self, from: Data(text.utf8)) })
     }
 
-    @Test("the first of a repeated key counts, however it is spelled and however many keys there are")
+    @Test("the last of a repeated key counts, however it is spelled and however many keys there are")
     func repeatedKeys() throws {
         let many = (0..<50).map { #""k\#($0 % 40)":\#($0)"# }.joined(separator: ",")
         let cases: [String: [String: Int]] = [
-            #"{"a":1,"a":2}"#: ["a": 1], #"{"\u0061":1,"a":2,"":3}"#: ["a": 1, "": 3],
-            #"{"a":1,"\u0061":2,"é":3,"b" : 4}"#: ["a": 1, "é": 3, "b": 4],
-            "{\(many)}": Dictionary(uniqueKeysWithValues: (0..<40).map { ("k\($0)", $0) }),
+            #"{"a":1,"a":2}"#: ["a": 2], #"{"\u0061":1,"a":2,"":3}"#: ["a": 2, "": 3],
+            #"{"a":1,"\u0061":2,"é":3,"b" : 4}"#: ["a": 2, "é": 3, "b": 4],
+            "{\(many)}": Dictionary(uniqueKeysWithValues: (10..<50).map { ("k\($0 % 40)", $0) }),
         ]
         for (text, members) in cases { #expect(try JSON.decode([String: Int].self, from: text.utf8) == members) }
     }

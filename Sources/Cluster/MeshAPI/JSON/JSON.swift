@@ -19,7 +19,7 @@ public enum JSON {
         throw EncodingError.invalidValue(number, .init(codingPath: [], debugDescription: "JSON has no \(number)"))
     }
 
-    /// Also takes a byte order mark, UTF-16, UTF-32 and trailing commas. Of a repeated key, the first counts.
+    /// Also takes a byte order mark, UTF-16, UTF-32 and trailing commas. Of a repeated key, the last counts.
     ///
     /// - Throws: `DecodingError`, or what the type's own initializer throws.
     public static func decode<Value: Decodable>(

@@ -1,4 +1,4 @@
-/// Where the values of an object's members begin. Of a repeated key, the first counts.
+/// Where the values of an object's members begin. Of a repeated key, the last counts.
 ///
 /// A struct has few keys, all plain ASCII. Those are compared in place, so decoding it builds no string for a key.
 struct JSONMembers {
@@ -18,7 +18,8 @@ struct JSONMembers {
                 if self.plain.isEmpty { self.plain.reserveCapacity(16) }
                 self.plain.append((key, reader.position))
             } else {
-                self.rest.add(try reader.key(), .integer(reader.position))
+                let key = try reader.key()
+                self.rest[key] = .integer(reader.position)
             }
             try reader.skip()
         }
@@ -35,10 +36,11 @@ struct JSONMembers {
     }
 
     func start(of key: String) -> Int? {
+        if !self.rest.isEmpty, let start = self.rest[key]?.integer { return start }
         let wanted = key.utf8
         let bytes = self.bytes.span
         let count = wanted.count
-        search: for (range, start) in self.plain where range.count == count {
+        search: for (range, start) in self.plain.reversed() where range.count == count {
             var index = range.lowerBound
             for byte in wanted {
                 guard bytes[index] == byte else { continue search }
@@ -46,6 +48,6 @@ struct JSONMembers {
             }
             return start
         }
-        return self.rest.isEmpty ? nil : self.rest[key]?.integer
+        return nil
     }
 }

@@ -7,10 +7,7 @@ public struct JSONObject: Sendable {
     private struct ExactKey: Hashable {
         let text: String
 
-        static func == (left: Self, right: Self) -> Bool {
-            left.text.utf8.count == right.text.utf8.count && left.text == right.text
-                && (left.text.utf8Span.isKnownASCII || left.text.utf8.elementsEqual(right.text.utf8))
-        }
+        static func == (left: Self, right: Self) -> Bool { left.text.hasSameBytes(as: right.text) }
     }
 
     /// Up to this many members, a search is faster than a hash table.
@@ -79,11 +76,6 @@ public struct JSONObject: Sendable {
         var merged = self
         for (key, value) in other { merged[key] = merged[key].map { combine($0, value) } ?? value }
         return merged
-    }
-
-    /// Does nothing if the key is present.
-    mutating func add(_ key: String, _ value: JSONValue) {
-        if self.position(of: key) == nil { self.append(key, value) }
     }
 
     private mutating func append(_ key: String, _ value: JSONValue) {

@@ -27,7 +27,8 @@ struct JSONReader {
         case UInt8(ascii: "{"):
             var object = JSONObject()
             while try self.hasItem(isFirst: object.isEmpty, before: "}") {
-                object.add(try self.key(), try self.value())
+                let key = try self.key()
+                object[key] = try self.value()
             }
             return .object(object)
         case UInt8(ascii: "t"): return try self.word("true", true)
