@@ -53,6 +53,7 @@ class Conditions(Working, AgentCase):
         for expression, asked, free in (
             ("'/secrets/' in path", ["secrets/key"], ["my-secrets/key"]),
             ("arguments.path.lower().endswith('/.env')", [".ENV"], ["a.env"]),
+            ("path.endswith(('/.env', '.pem'))", [".env", "a.pem"], ["a.env"]),
             ("path.startswith('./config/')", ["config/a"], ["b"]),
             ("not path.startswith('./out/')", ["./out/../b"], ["./out/a"]),
             ("not path.startswith('out/') or path.endswith('/.env')", ["b", "out/.env"], ["out/a"]),
@@ -87,6 +88,16 @@ class Conditions(Working, AgentCase):
         self.check_values("value in [7, 8]", ["7", [7]], [9, ...])
         self.check_values("value | lower == 'prod'", ["PROD", ["prod"]], ["test", ...])
         self.check_values("value.env == 'prod'", ['{"env": "prod"}', [{"env": "prod"}]], [{"env": "test"}, {}, ...])
+
+    def test_a_filter_applies_to_each_item(self):
+        asked = [["a@b", "Desk@PRESS.example"], [["a@b"]]]
+        self.check_values("'@press.example' in value | map('lower') | join(' ')", asked, [["a@b"]])
+
+    def test_a_boolean_for_a_number_and_an_accent_in_another_form_ask(self):
+        for expression in "value > 100", "value | abs > 100":
+            self.check_values(expression, [True], [20])
+        for expression in "value == 'Köln'", "value in ['Köln']", "'öl' in value", "value.startswith(('Kö', 'X'))":
+            self.check_values(expression, ["Ko\u0308ln"], ["Bonn"])
 
     def test_a_replay_does_not_ask_about_a_file_that_came_later(self):
         agent = self.coder({**WORKSPACE, "requires_approval": BELOW_CONFIG})

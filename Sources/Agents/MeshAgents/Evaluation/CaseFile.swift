@@ -137,7 +137,7 @@ extension CaseFile.Written {
     }
 
     fileprivate func check() throws(CaseFile.Mistake) {
-        do { _ = try (EvaluationCase(self.json), ChatFile.all(inCase: self.json)) } catch {
+        do { _ = try (EvaluationCase(new: self.json), ChatFile.all(inCase: self.json)) } catch {
             var line = self.line
             var document = self.document
             for key in error.path {

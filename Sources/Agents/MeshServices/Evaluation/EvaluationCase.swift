@@ -1,5 +1,6 @@
 package import MeshAPI
 internal import MeshCore
+internal import MeshDocuments
 internal import MeshRuns
 
 /// An input for an agent, and what is expected of its run (docs/reference/evaluation.md). Its files travel beside it.
@@ -14,6 +15,13 @@ package struct EvaluationCase: Sendable {
     var expectations: Expectations
     /// Nil if the agent's tools execute.
     var recorded: [RecordedCall]?
+
+    /// Also refuses a rule that has no effect, with which a run that is open goes on.
+    package init(new json: JSONValue) throws(CaseMistake) {
+        try self.init(json)
+        guard let fault = self.expectations.schema?.faults.first else { return }
+        throw CaseMistake("'schema' is invalid: \(fault.message)", at: ["expect", "schema"], hint: fault.hint)
+    }
 
     package init(_ json: JSONValue) throws(CaseMistake) {
         guard json["apiVersion"] == nil else {

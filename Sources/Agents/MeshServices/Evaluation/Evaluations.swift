@@ -33,7 +33,7 @@ package struct Evaluations: CallerService {
     package func evaluation(of json: JSONValue, as given: RunStart, _ options: EvaluationOptions) throws -> RunStart {
         var start = given
         let test: EvaluationCase
-        do { test = try EvaluationCase(json) } catch {
+        do { test = try EvaluationCase(new: json) } catch {
             throw MeshError(.invalidArgument, error.message, hint: error.hint)
         }
         let replays = test.recorded != nil && !options.isLive

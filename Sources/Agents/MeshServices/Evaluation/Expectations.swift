@@ -11,7 +11,7 @@ package struct Expectations: Sendable {
     private var contains: [String]
     private var equals: JSONValue?
     private var matches: [BoundedRegex] = []
-    private var schema: JSONSchema?
+    private(set) var schema: JSONSchema?
     /// Empty if no tool may be called.
     private var tools: [String]?
     private var criteria: [String]
@@ -52,7 +52,7 @@ package struct Expectations: Sendable {
     /// All but those that need a judge.
     func failures(of output: JSONValue, calling calls: RunCalls) -> [String] {
         let text = output.text
-        var failures = self.contains.filter { !text.contains($0) }.map {
+        var failures = self.contains.filter { !text.mentions($0) }.map {
             "the output lacks \(Self.quoted(.string($0)))"
         }
         if let expected = self.equals, !Self.isEqual(output, to: expected) {

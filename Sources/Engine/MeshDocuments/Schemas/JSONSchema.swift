@@ -8,12 +8,16 @@ public struct JSONSchema: Hashable, Sendable {
         self = try Document(json).decode(JSONSchema.self)
     }
 
+    /// The keywords that have no effect. A schema that a person has just written is refused for them.
+    package var faults: [DocumentError] { Document(self.json).faults(decoding: JSONSchema.self) }
+
     /// `path` maps a path in the schema to the path at which it was written.
     fileprivate init(_ json: JSONValue, from decoder: any Decoder, path: ([String]) -> [String] = { $0 }) throws {
         var checker = SchemaChecker(root: json)
         do { try checker.check(json, at: []) } catch {
             throw decoder.error(error.predicate, at: path(error.path), hint: error.hint)
         }
+        for mistake in checker.ignored { decoder.refuse(mistake.predicate, at: path(mistake.path), hint: mistake.hint) }
         self.json = json
     }
 
@@ -42,6 +46,11 @@ extension JSONSchema: Decodable {
                 self.schema = try JSONSchema(members.map(JSONValue.object) ?? json, from: decoder)
                 return
             }
+            if Self.isAmbiguous(properties) {
+                decoder.refuse(
+                    "may be a schema or a mapping of properties",
+                    hint: "add 'type' to a schema, or 'required: true' or 'required: false' to a property")
+            }
             var required: [String] = []
             for (name, property) in properties {
                 guard var members = property.object, let flag = members.removeValue(forKey: "required")?.bool else {
@@ -53,6 +62,16 @@ extension JSONSchema: Decodable {
             var schema: [String: JSONValue] = ["type": "object", "properties": .object(properties)]
             if !required.isEmpty { schema["required"] = .array(required.sorted().map(JSONValue.string)) }
             self.schema = try JSONSchema(.object(schema), from: decoder) { Array($0.dropFirst()) }
+        }
+
+        /// All names are keywords too. A list that is called `items` is taken for a property.
+        private static func isAmbiguous(_ properties: JSONObject) -> Bool {
+            let keywords = [
+                "items", "contains", "not", "if", "then", "else", "const", "additionalProperties", "patternProperties",
+                "propertyNames", "dependentRequired", "$defs",
+            ]
+            return !properties.isEmpty && properties["items"]?["type"] != "array"
+                && properties.allSatisfy { keywords.contains($0.key) && $0.value["required"]?.bool == nil }
         }
 
         /// In the shorthand every value is a mapping, so a property may be called `type` or `properties`.
@@ -89,6 +108,16 @@ extension JSONValue {
         case .object(let members): .object(members.mapValues(\.normalized))
         default: self
         }
+    }
+
+    /// Compares numbers, also integers that have the same nearest `Double`.
+    func isBelow(_ other: JSONValue) -> Bool {
+        func digits(_ value: JSONValue) -> String? {
+            value.typeName == "integer" ? value.json : value.double.flatMap(Int128.init(exactly:))?.description
+        }
+        let (own, others) = (self.double ?? 0, other.double ?? 0)
+        guard own == others, own != 0, let first = digits(self), let second = digits(other) else { return own < others }
+        return own > 0 ? (first.count, first) < (second.count, second) : (second.count, second) < (first.count, first)
     }
 
     /// The name that JSON Schema has for the value's type.

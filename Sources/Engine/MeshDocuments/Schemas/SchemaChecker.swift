@@ -32,9 +32,19 @@ struct SchemaChecker {
         ]
         return Dictionary(uniqueKeysWithValues: keywords.flatMap { shape, names in names.map { ($0, shape) } })
     }()
+    /// The annotations of the standard and of OpenAPI whose near misses are not looked for.
+    private static let annotations: Set = [
+        "$schema", "$comment", "$anchor", "$dynamicAnchor", "deprecated", "readOnly", "writeOnly", "contentEncoding",
+        "contentMediaType", "contentSchema", "discriminator", "externalDocs", "xml",
+    ]
+    private static let usualNames = [
+        "min": "minimum, minLength or minItems", "max": "maximum, maxLength or maxItems", "regex": "pattern",
+    ]
     private static let referencesMax = 256
 
     let root: JSONValue
+    /// What has no effect, but leaves the schema usable.
+    private(set) var ignored: [Mistake] = []
     private var references: Set<String> = []
     private var depth = 0
 
@@ -55,8 +65,13 @@ struct SchemaChecker {
             if let shape = Self.shapes[keyword] {
                 try self.check(value, as: shape, at: path + [keyword])
             } else if !keyword.hasPrefix("x-"), let guess = nearest(to: keyword, among: Array(Self.shapes.keys)) {
-                // Other keywords are annotations, as the standard says. A misspelled one would drop a rule silently.
                 throw Mistake(path: path + [keyword], predicate: "is not a keyword", hint: "did you mean '\(guess)'?")
+            } else if !keyword.hasPrefix("x-"), !Self.annotations.contains(keyword) {
+                let hint = Self.usualNames[keyword].map { "write \($0)" } ?? "remove it, or begin an annotation with x-"
+                self.ignored.append(Mistake(path: path + [keyword], predicate: "is not a keyword", hint: hint))
+            } else if keyword == "$schema", !value.text.includes("json-schema.org/") {
+                self.ignored.append(
+                    Mistake(path: path + [keyword], predicate: "is an unknown dialect", hint: "remove it"))
             }
         }
     }
@@ -85,7 +100,7 @@ struct SchemaChecker {
                     hint: type == .null ? "write \"null\" in quotes" : suggestion(for: type.text, among: Self.types))
             }
         case .reference: try self.check(reference: value.string ?? "", at: path)
-        case .pattern: try require(value.string.flatMap { try? BoundedRegex($0) } != nil, "a valid regular expression")
+        case .pattern: try require(value.string.flatMap(SchemaPattern.regex) != nil, "a valid regular expression")
         case .number: try require(value.double != nil, "a number")
         case .positive: try require(value.double ?? 0 > 0, "a number above 0")
         case .count: try require(value.normalized.integer ?? -1 >= 0, "a whole number, at least 0")

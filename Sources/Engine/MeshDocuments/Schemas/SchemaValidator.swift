@@ -93,19 +93,19 @@ struct SchemaValidator {
 
     private mutating func check(number value: JSONValue, _ schema: JSONValue, at pointer: String) {
         let number = value.double ?? 0
-        let bounds: [(keyword: String, words: String, holds: (Double, Double) -> Bool)] = [
-            ("minimum", "at least", (>=)), ("maximum", "at most", (<=)),
-            ("exclusiveMinimum", "above", (>)), ("exclusiveMaximum", "below", (<)),
+        let bounds: [(keyword: String, words: String, holds: (JSONValue) -> Bool)] = [
+            ("minimum", "at least", { !value.isBelow($0) }), ("maximum", "at most", { !$0.isBelow(value) }),
+            ("exclusiveMinimum", "above", { $0.isBelow(value) }), ("exclusiveMaximum", "below", value.isBelow),
         ]
         for (keyword, words, holds) in bounds {
-            guard let bound = schema[keyword], !holds(number, bound.double ?? 0) else { continue }
+            guard let bound = schema[keyword], !holds(bound) else { continue }
             self.report(pointer, "must be \(words) \(bound.json)", keyword)
         }
         guard let step = schema["multipleOf"] else { return }
         let quotient = number / (step.double ?? 1)
         // Decimal fractions are inexact: 0.3 / 0.1 is not quite 3.
         let isMultiple =
-            if let whole = value.integer, let divisor = step.integer {
+            if let whole = Int128(value.json), let divisor = Int128(step.json) {
                 whole.isMultiple(of: divisor)
             } else {
                 abs(quotient - quotient.rounded()) <= 4 * quotient.ulp
@@ -137,7 +137,7 @@ struct SchemaValidator {
 
     private mutating func check(object members: JSONObject, _ schema: JSONValue, at pointer: String) {
         func below(_ name: String) -> String {
-            pointer + "/" + name.flatMap { $0 == "~" ? "~0" : $0 == "/" ? "~1" : String($0) }
+            pointer + "/" + name.unicodeScalars.flatMap { $0 == "~" ? "~0" : $0 == "/" ? "~1" : String($0) }
         }
         self.check(count: members.count, of: "properties", "Properties", schema, at: pointer)
         for name in schema["required"]?.array ?? [] where members[name.text] == nil {
@@ -175,7 +175,7 @@ struct SchemaValidator {
     }
 
     private mutating func matches(_ text: String, _ pattern: String) -> Bool {
-        guard self.slowPattern == nil, let regex = self.patterns[pattern] ?? (try? BoundedRegex(pattern)) else {
+        guard self.slowPattern == nil, let regex = self.patterns[pattern] ?? SchemaPattern.regex(pattern) else {
             return false
         }
         self.patterns[pattern] = regex

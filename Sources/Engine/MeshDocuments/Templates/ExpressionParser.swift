@@ -89,7 +89,7 @@ struct ExpressionParser {
     }
 
     private mutating func signed() throws(TemplateSyntaxError) -> Node {
-        if let sign = self.take(oneOf: ["-", "+"]) { return Node(.binary(sign, Node(.literal(0)), try self.signed())) }
+        if let sign = self.take(oneOf: ["-", "+"]) { return Node(.call(.sign(sign), try self.signed(), [])) }
         var value = try self.primary()
         while true {
             if self.take(".") {
@@ -117,6 +117,12 @@ struct ExpressionParser {
     }
 
     private mutating func primary() throws(TemplateSyntaxError) -> Node {
+        // It fails only when it is evaluated, since a stored definition must load.
+        if self.take(TemplateScanner.namedCharacter) {
+            let refusal = TemplateFunction { _, _ in throw AgentError.template("write \\u and a number in place of \\N")
+            }
+            return Node(.call(refusal, Node(.literal(.null)), []))
+        }
         if case .literal(let value) = self.next.kind {
             self.tokens.removeFirst()
             return Node(.literal(value))
@@ -127,7 +133,7 @@ struct ExpressionParser {
                 elements.append(try self.expression())
                 if bracket == "(", elements.count == 1, self.take(")") { return elements[0] }
             }
-            return Node(.list(elements))
+            return Node(.list(elements, isTuple: bracket == "("))
         }
         if self.take("{") {
             var members: [(key: Node, value: Node)] = []
@@ -162,8 +168,11 @@ struct ExpressionParser {
                 index = function.parameters.firstIndex(of: try self.name())
                 try self.expect("=")
             }
-            guard let index, index < function.parameters.count, arguments[index] == nil else {
-                let known = function.parameters.isEmpty ? "no arguments" : function.parameters.joined(separator: ", ")
+            guard let index, index < function.parameters.count, function.parameters[index] != "*",
+                arguments[index] == nil
+            else {
+                let names = function.parameters.joined(separator: ", ").replacing("*,", with: "or by name")
+                let known = names.isEmpty ? "no arguments" : names
                 throw self.scanner.error("unexpected argument of '\(name)'", at: start, hint: "it takes \(known)")
             }
             arguments[index] = try self.expression()

@@ -5,7 +5,7 @@ public struct TemplateExpression: Sendable {
     indirect enum Form: Sendable {
         case literal(JSONValue)
         case variable(String)
-        case list([TemplateExpression])
+        case list([TemplateExpression], isTuple: Bool)
         case mapping([(key: TemplateExpression, value: TemplateExpression)])
         case member(TemplateExpression, TemplateExpression)
         case slice(TemplateExpression, from: TemplateExpression?, to: TemplateExpression?)
@@ -31,7 +31,8 @@ public struct TemplateExpression: Sendable {
     /// Nil if the value is undefined.
     public func evaluate(_ variables: [String: JSONValue]) throws(AgentError) -> JSONValue? {
         var renderer = TemplateRenderer(variables: variables)
-        return try renderer.value(of: self)
+        let value = try renderer.value(of: self)
+        return value.isUndefined ? nil : try value.exported()
     }
 
     /// The names of the variables that it reads.
@@ -40,7 +41,7 @@ public struct TemplateExpression: Sendable {
         switch self.form {
         case .variable(let name): return [name]
         case .literal: parts = []
-        case .list(let elements): parts = elements
+        case .list(let elements, _): parts = elements
         case .mapping(let members): parts = members.flatMap { [$0.key, $0.value] }
         case .not(let operand): parts = [operand]
         case .member(let left, let right), .binary(_, let left, let right): parts = [left, right]
@@ -53,7 +54,8 @@ public struct TemplateExpression: Sendable {
 
     /// Whether the value counts as true in a condition.
     public func holds(for variables: [String: JSONValue]) throws(AgentError) -> Bool {
-        try self.evaluate(variables).isTruthy
+        var renderer = TemplateRenderer(variables: variables)
+        return try renderer.value(of: self).isTruthy
     }
 
     /// Like `holds`, but throws where a value cannot be converted, or is compared with one of another type.
@@ -75,9 +77,7 @@ public struct TemplateExpression: Sendable {
     /// look for a literal text that begins with a slash.
     package func searching(_ name: String, below directory: String) -> TemplateExpression {
         func whole(_ subject: TemplateExpression, for part: TemplateExpression?) -> TemplateExpression {
-            guard case .literal(.string(let text))? = part?.form, text.hasPrefix("/"), text != "/",
-                subject.isValue(of: name)
-            else { return subject }
+            guard part?.beginsWithSlash == true, subject.isValue(of: name) else { return subject }
             return TemplateExpression(.binary("~", TemplateExpression(.literal(.string(directory))), subject))
         }
         return self.replacingForms { form in
@@ -87,6 +87,15 @@ public struct TemplateExpression: Sendable {
                 .call(function, whole(subject, for: arguments[0]), arguments)
             default: form
             }
+        }
+    }
+
+    /// A literal text, or one of several.
+    private var beginsWithSlash: Bool {
+        switch self.form {
+        case .literal(.string(let text)): text.utf8.starts(with: "/".utf8) && text != "/"
+        case .list(let elements, _): elements.contains(where: \.beginsWithSlash)
+        default: false
         }
     }
 
@@ -109,7 +118,7 @@ public struct TemplateExpression: Sendable {
         let form: Form =
             switch self.form {
             case .literal, .variable: self.form
-            case .list(let elements): .list(elements.map(changed))
+            case .list(let elements, let isTuple): .list(elements.map(changed), isTuple: isTuple)
             case .mapping(let members): .mapping(members.map { (changed($0.key), changed($0.value)) })
             case .member(let base, let key): .member(changed(base), changed(key))
             case .slice(let base, let from, let to): .slice(changed(base), from: from, to: to)

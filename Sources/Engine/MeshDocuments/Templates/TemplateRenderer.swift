@@ -1,12 +1,14 @@
 internal import MeshAPI
 
-/// Executes a template with bounded output, memory and work. An undefined value is nil.
+/// Executes a template with bounded output, memory and work.
 struct TemplateRenderer {
     /// The limit for the output and for every string on the way.
     static let bytesMax = 1 << 20
     private static let depthMax = 128
 
-    private var variables: [String: JSONValue]
+    private let given: [String: JSONValue]
+    /// The variables that the template has set.
+    private var variables: [String: TemplateValue] = [:]
     private var stepsLeft = 2_000_000
     private(set) var output = ""
     /// An expression in the output has rendered as nothing.
@@ -14,7 +16,7 @@ struct TemplateRenderer {
     /// See `StrictEvaluation`.
     var isStrict = false
 
-    init(variables: [String: JSONValue]) { self.variables = variables }
+    init(variables: [String: JSONValue]) { self.given = variables }
 
     static func requireSize(_ bytes: Int) throws(AgentError) {
         if bytes > self.bytesMax { throw .template("its text exceeds \(self.bytesMax >> 20) MiB") }
@@ -38,7 +40,9 @@ struct TemplateRenderer {
                 }
                 try self.render(chosen)
             case .loop(let names, let source, let filter, let body, let otherwise):
+                let outer = self.variables
                 if try !self.loop(names, over: source, filter: filter, body: body) { try self.render(otherwise) }
+                self.variables = outer
             }
             try Self.requireSize(self.output.utf8.count)
         }
@@ -52,7 +56,7 @@ struct TemplateRenderer {
         defer { self.variables = outer }
         var items = try self.value(of: source).items()
         if let filter {
-            var kept: [JSONValue] = []
+            var kept: [TemplateValue] = []
             for item in items {
                 try self.bind(names, to: item)
                 if try self.value(of: filter).isTruthy { kept.append(item) }
@@ -63,46 +67,58 @@ struct TemplateRenderer {
             try self.spend(4 + outer.count / 8)
             self.variables = outer
             try self.bind(names, to: item)
-            var loop: [String: JSONValue] = [
+            var loop: [String: TemplateValue] = [
                 "index": .integer(index + 1), "index0": .integer(index), "length": .integer(items.count),
                 "revindex": .integer(items.count - index), "revindex0": .integer(items.count - index - 1),
                 "first": .bool(index == 0), "last": .bool(index == items.count - 1),
+                "depth": .integer(1), "depth0": .integer(0),
             ]
             if index > 0 { loop["previtem"] = items[index - 1] }
             if index < items.count - 1 { loop["nextitem"] = items[index + 1] }
-            self.variables["loop"] = .object(loop)
+            self.variables["loop"] = .mapping(loop.sorted { $0.key < $1.key }.map { (.string($0.key), $0.value) })
             try self.render(body)
         }
         return !items.isEmpty
     }
 
-    private mutating func bind(_ names: [String], to item: JSONValue) throws(AgentError) {
-        guard let values = names.count == 1 ? [item] : item.array, values.count == names.count else {
-            throw .template("cannot unpack \(item.typeName) into \(names.joined(separator: ", "))")
+    private mutating func bind(_ names: [String], to item: TemplateValue) throws(AgentError) {
+        guard let values = names.count == 1 ? [item] : item.elements, values.count == names.count else {
+            throw .template("cannot unpack \(item.kindName) into \(names.joined(separator: ", "))")
         }
         for (name, value) in zip(names, values) { self.variables[name] = value }
     }
 
-    mutating func value(of expression: TemplateExpression) throws(AgentError) -> JSONValue? {
+    mutating func value(of expression: TemplateExpression) throws(AgentError) -> TemplateValue {
         try self.spend(1)
         switch expression.form {
-        case .literal(let value): return value
-        case .variable(let name): return self.variables[name]
-        case .list(let elements):
-            var values: [JSONValue] = []
-            for element in elements { values.append(try self.value(of: element) ?? .null) }
-            return try self.charged(.array(values))
-        case .mapping(let members):
-            var values: [String: JSONValue] = [:]
-            for (key, value) in members { values[try self.operand(key).rendered] = try self.value(of: value) ?? .null }
-            return try self.charged(.object(values))
+        case .literal(let value): return .json(value)
+        case .variable(let name): return self.variables[name] ?? self.given[name].map(TemplateValue.json) ?? .undefined
+        case .list(let elements, let isTuple):
+            var values: [TemplateValue] = []
+            for element in elements { values.append(try self.value(of: element)) }
+            return try self.charged(isTuple ? .tuple(values) : .list(values))
+        case .mapping(let written):
+            var members: [TemplateValue.Member] = []
+            var positions: [TemplateValue.Identity: Int] = [:]
+            for (key, value) in written {
+                let (key, value) = (try self.operand(key), try self.value(of: value))
+                guard key.size == nil else { throw .template("\(key.kindName) cannot be a key") }
+                if let position = positions[key.identity] {
+                    members[position].value = value
+                } else {
+                    positions[key.identity] = members.count
+                    members.append((key, value))
+                }
+            }
+            return try self.charged(.mapping(members))
         case .member(let base, let key):
             let whole = try self.borrowed(base)
             let name = try self.operand(key)
             try self.require(StrictEvaluation.isExact(member: name, of: whole))
-            return whole.member(name)
+            return whole.member(name) ?? .undefined
         case .slice(let base, let start, let end):
-            return try self.operand(base).slice(from: self.operand(start)?.integer, to: self.operand(end)?.integer)
+            return try self.operand(base)
+                .slice(from: self.argument(start).stated?.whole(), to: self.argument(end).stated?.whole())
         case .not(let operand):
             let value = try self.value(of: operand)
             try self.require(StrictEvaluation.isExact(negating: value))
@@ -116,11 +132,11 @@ struct TemplateRenderer {
             try self.require(StrictEvaluation.isExact(symbol, first, second))
             return try self.charged(TemplateOperator.apply(symbol, first, second))
         case .conditional(let test, let then, let otherwise):
-            guard let chosen = try self.value(of: test).isTruthy ? then : otherwise else { return nil }
+            guard let chosen = try self.value(of: test).isTruthy ? then : otherwise else { return .undefined }
             return try self.value(of: chosen)
         case .call(let function, let subject, let arguments):
-            var values: [JSONValue?] = []
-            for argument in arguments { values.append(try self.operand(argument)) }
+            var values: [TemplateValue?] = []
+            for argument in arguments { values.append(try self.argument(argument)) }
             guard !function.isCheap else { return try function.apply(self.borrowed(subject), values) }
             let value = try self.operand(subject)
             try self.require(function.isExact(value, values))
@@ -133,32 +149,30 @@ struct TemplateRenderer {
     }
 
     /// A value that will be read in full.
-    private mutating func operand(_ expression: TemplateExpression?) throws(AgentError) -> JSONValue? {
-        guard let expression else { return nil }
-        return try self.charged(self.value(of: expression))
+    private mutating func operand(_ expression: TemplateExpression) throws(AgentError) -> TemplateValue {
+        try self.charged(self.value(of: expression))
+    }
+
+    private mutating func argument(_ expression: TemplateExpression?) throws(AgentError) -> TemplateValue? {
+        if let expression { try self.operand(expression) } else { nil }
     }
 
     /// A value of which one part will be read. Only a string takes time to find that part.
-    private mutating func borrowed(_ expression: TemplateExpression) throws(AgentError) -> JSONValue? {
+    private mutating func borrowed(_ expression: TemplateExpression) throws(AgentError) -> TemplateValue {
         let value = try self.value(of: expression)
-        return value?.string == nil ? value : try self.charged(value)
+        return value.string == nil ? value : try self.charged(value)
     }
 
     /// Counts a value's size as work, so that values cannot grow without limit by being combined.
-    private mutating func charged(_ value: JSONValue?, depth: Int = 0) throws(AgentError) -> JSONValue? {
+    private mutating func charged(_ value: TemplateValue, depth: Int = 0) throws(AgentError) -> TemplateValue {
         guard depth <= Self.depthMax else { throw .template("a value is nested deeper than \(Self.depthMax)") }
-        try self.spend(1)
-        switch value {
-        case .string(let text):
-            try Self.requireSize(text.utf8.count)
-            try self.spend(text.utf8.count / 4)
-        case .array(let elements): for element in elements { _ = try self.charged(element, depth: depth + 1) }
-        case .object(let members):
-            for (key, member) in members {
-                try self.spend(key.utf8.count / 4)
-                _ = try self.charged(member, depth: depth + 1)
-            }
-        default: break
+        let bytes = value.string?.utf8.count ?? 0
+        try Self.requireSize(bytes)
+        try self.spend(1 + bytes / 4)
+        for element in value.elements ?? [] { _ = try self.charged(element, depth: depth + 1) }
+        for (key, member) in value.members ?? [] {
+            try self.spend((key.string?.utf8.count ?? 0) / 4)
+            _ = try self.charged(member, depth: depth + 1)
         }
         return value
     }

@@ -14,6 +14,8 @@ struct TemplateScanner {
         var offset: Int
     }
 
+    /// The word that stands for a string with the escape `\N{NAME}`.
+    static let namedCharacter = "\\N"
     /// Also bounds the height of an expression's tree.
     private static let tokensMax = 512
     private static let operators = ["==", "!=", "<=", ">=", "//"] + "+-*/%~<>=|.,:()[]{}".map(String.init)
@@ -23,8 +25,7 @@ struct TemplateScanner {
 
     /// As in Jinja, every line ending becomes `\n`, and the last one is dropped.
     init(_ source: String) {
-        var scalars = Array(
-            source.split(separator: "\r\n", omittingEmptySubsequences: false).joined(separator: "\n").unicodeScalars)
+        var scalars = source.replacing(exactly: "\r\n", with: "\n").unicodeScalars.map { $0 == "\r" ? "\n" : $0 }
         if scalars.last == "\n" { scalars.removeLast() }
         self.scalars = scalars
     }
@@ -99,7 +100,7 @@ struct TemplateScanner {
         -> Token.Kind
     {
         let start = self.offset
-        if scalar == "'" || scalar == "\"" { return .literal(.string(try self.quoted(by: scalar))) }
+        if scalar == "'" || scalar == "\"" { return try self.quoted(by: scalar) }
         if self.skipDigits() { return .literal(try self.number(from: start, isIndex: isAfterDot)) }
         while let next = self.current, next == "_" || next.properties.isXIDContinue { self.offset += 1 }
         if self.offset > start { return .word(self.string(start..<self.offset)) }
@@ -116,33 +117,44 @@ struct TemplateScanner {
         }
         let text = self.string(start..<self.offset)
         if let value = Int(text) { return .integer(value) }
+        if let number = JSONNumber(text), number.isDigits { return .numeral(number) }
         guard let value = Double(text), value.isFinite else { throw self.error("this number is too large", at: start) }
         return .number(value)
     }
 
-    private mutating func quoted(by quote: Unicode.Scalar) throws(TemplateSyntaxError) -> String {
-        let escapes: [Unicode.Scalar: Unicode.Scalar] = [
-            "n": "\n", "t": "\t", "r": "\r", "\\": "\\", "'": "'", "\"": "\"",
-        ]
+    private mutating func quoted(by quote: Unicode.Scalar) throws(TemplateSyntaxError) -> Token.Kind {
         let start = self.offset
-        var text = ""
+        var (text, hasName) = ("", false)
         self.offset += 1
-        while var scalar = self.current {
+        while let scalar = self.current {
             self.offset += 1
-            if scalar == quote { return text }
-            if scalar == "\\", let escaped = self.current.flatMap({ escapes[$0] }) {
-                scalar = escaped
-                self.offset += 1
-            } else if scalar == "\\", self.sees("u"), self.offset + 5 <= self.scalars.count,
-                let coded = UInt32(self.string(self.offset + 1..<self.offset + 5), radix: 16).flatMap(
-                    Unicode.Scalar.init)
-            {
-                scalar = coded
-                self.offset += 5
-            }
-            text.unicodeScalars.append(scalar)
+            if scalar == quote { return hasName ? .word(Self.namedCharacter) : .literal(.string(text)) }
+            hasName = hasName || scalar == "\\" && self.sees("N{")
+            text += scalar == "\\" ? self.escaped() ?? "\\" : String(scalar)
         }
         throw self.error("this string is not closed", at: start)
+    }
+
+    /// What follows a backslash. Nil if that is no escape of Python.
+    private mutating func escaped() -> String? {
+        let escapes = [
+            "n": "\n", "t": "\t", "r": "\r", "\\": "\\", "'": "'", "\"": "\"", "a": "\u{7}", "b": "\u{8}", "f": "\u{C}",
+            "v": "\u{B}", "\n": "",
+        ]
+        let rest = self.scalars[self.offset...]
+        let letter = String(scalars: rest.prefix(1))
+        if let text = escapes[letter], self.take(letter) { return text }
+        if letter == "u", let pair = Unicode.Scalar(surrogates: rest.dropFirst()) {
+            self.offset += 11
+            return String(pair)
+        }
+        let length = ["x": 2, "u": 4, "U": 8][letter]
+        let digits = length.map { rest.dropFirst().prefix($0) } ?? rest.prefix(3).prefix { "0"..."7" ~= $0 }
+        guard digits.count == length ?? digits.count, digits.allSatisfy(\.properties.isASCIIHexDigit),
+            let scalar = UInt32(String(scalars: digits), radix: length == nil ? 8 : 16).flatMap(Unicode.Scalar.init)
+        else { return nil }
+        self.offset = digits.endIndex
+        return String(scalar)
     }
 
     private mutating func close(_ delimiter: String) -> Bool {
@@ -160,7 +172,7 @@ struct TemplateScanner {
     }
 
     private mutating func skipSpace() {
-        while self.current?.properties.isWhitespace == true { self.offset += 1 }
+        while self.current?.isSpace == true { self.offset += 1 }
     }
 
     private mutating func skipDigits() -> Bool {
@@ -171,7 +183,7 @@ struct TemplateScanner {
 
     private func string(_ range: Range<Int>, trimsEnd: Bool = false) -> String {
         var slice = self.scalars[range]
-        while trimsEnd, slice.last?.properties.isWhitespace == true { slice.removeLast() }
-        return String(String.UnicodeScalarView(slice))
+        while trimsEnd, slice.last?.isSpace == true { slice.removeLast() }
+        return String(scalars: slice)
     }
 }
