@@ -6,7 +6,8 @@ enum SlackContent {
     private static let runsOfText: [JSONValue?] = ["rich_text_section", "rich_text_preformatted", "rich_text_quote"]
 
     static func unescaped(_ text: String) -> String {
-        text.replacing("&lt;", with: "<").replacing("&gt;", with: ">").replacing("&amp;", with: "&")
+        text.replacing(exactly: "&lt;", with: "<").replacing(exactly: "&gt;", with: ">").replacing(
+            exactly: "&amp;", with: "&")
     }
 
     /// Its tables, forwarded messages and other attachments, and a note for each file.
@@ -74,7 +75,7 @@ enum SlackContent {
     private static func table(_ rows: [JSONValue]) -> String {
         var cells = rows.map { row in
             self.list(row).map { cell in
-                self.text(of: cell).replacing("|", with: "\\|").split(whereSeparator: \.isNewline)
+                self.text(of: cell).replacing(exactly: "|", with: "\\|").split(whereSeparator: \.isNewline)
                     .joined(separator: "<br>")
             }
         }

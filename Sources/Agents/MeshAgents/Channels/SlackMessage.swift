@@ -63,7 +63,8 @@ struct SlackMessage {
     }
 
     static func escaped(_ text: String) -> String {
-        text.replacing("&", with: "&amp;").replacing("<", with: "&lt;").replacing(">", with: "&gt;")
+        text.replacing(exactly: "&", with: "&amp;").replacing(exactly: "<", with: "&lt;").replacing(
+            exactly: ">", with: "&gt;")
     }
 
     private static func section(_ text: String) -> JSONValue {

@@ -48,7 +48,9 @@ public struct FlowGraph {
 
     public var dot: String {
         func label(_ text: String) -> String {
-            text.isEmpty ? "" : " [label=\"\(text.replacing("\\", with: "\\\\").replacing("\"", with: "\\\""))\"]"
+            text.isEmpty
+                ? ""
+                : " [label=\"\(text.replacing(exactly: "\\", with: "\\\\").replacing(exactly: "\"", with: "\\\""))\"]"
         }
         let nodes = self.labels.enumerated().map { "    n\($0)\(label($1));\n" }
         let edges = self.edges.map { "    n\($0.from) -> n\($0.to)\(label($0.label));\n" }

@@ -59,7 +59,7 @@ public struct EpisodeQuery: Sendable {
             return false
         }
         guard let text = self.text?.lowercased() else { return true }
-        return (episode.tools + [episode.input, episode.output]).contains { $0.lowercased().contains(text) }
+        return (episode.tools + [episode.input, episode.output]).contains { $0.lowercased().mentions(text) }
     }
 }
 

@@ -21,7 +21,7 @@ package struct SessionFilter: Codable, Sendable {
     fileprivate func matches(_ entry: SessionEntry) -> Bool {
         entry.agent == self.agent ?? entry.agent && entry.owner == self.owner ?? entry.owner
             && entry.user == self.user ?? entry.user
-            && self.text.map { "\(entry.session)\n\(entry.title ?? "")".lowercased().contains($0) } ?? true
+            && self.text.map { "\(entry.session)\n\(entry.title ?? "")".lowercased().mentions($0) } ?? true
     }
 }
 

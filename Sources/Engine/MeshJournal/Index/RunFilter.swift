@@ -81,7 +81,7 @@ public struct RunFilter: Codable, Equatable, Sendable {
             run.end?.error.map { [.string($0.code), .string($0.message)] } ?? .null,
         ]
         let text = Self.text(of: .array(values))
-        return words.allSatisfy { text.contains($0.lowercased()) }
+        return words.allSatisfy { text.mentions($0.lowercased()) }
     }
 
     /// What a search looks at.
