@@ -11,14 +11,14 @@ struct YAMLTextTests {
         #expect(
             try YAMLText.converting(Array(json.utf8)) == """
                 b:
-                - 1
-                - -2
-                - 3.5
-                - 1.0e+300
-                - 18446744073709551615
+                  - 1
+                  - -2
+                  - 3.5
+                  - 1.0e+300
+                  - 18446744073709551615
                 a:
                   t: true
-                  'n': null
+                  "n": null
                   e: {}
                   l: []
                 c: text
@@ -33,7 +33,7 @@ struct YAMLTextTests {
         ])
     func quotes(text: String) throws {
         let yaml = try YAMLText.converting(Array("{\"k\":\"\(text)\",\"\(text)x\":1}".utf8))
-        #expect(yaml.contains("k: '\(text)'\n"))
+        #expect(yaml.contains("k: \"\(text)\"\n"))
     }
 
     @Test("text with line ends, control characters, quotes and other scripts comes back the same")

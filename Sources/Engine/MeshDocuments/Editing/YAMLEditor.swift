@@ -15,7 +15,7 @@ package struct YAMLEditor {
         self.text = lines.joined(separator: "\n")
         self.document = try Self.document(in: self.text)
         if let json = try? JSON.decode(JSONValue.self, from: self.text.utf8), json.object != nil {
-            self.text = YAMLFragment().lines(of: json).map { $0 + "\n" }.joined()
+            self.text = YAMLFragment.document(json)
             self.document = try Self.document(in: self.text)
         }
     }

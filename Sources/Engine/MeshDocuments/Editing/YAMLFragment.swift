@@ -1,12 +1,17 @@
-internal import MeshAPI
+package import MeshAPI
 
-/// Writes the values that `YAMLEditor` puts into a text. Lines are indented relative to their key or dash.
-struct YAMLFragment {
+/// Writes values as YAML, whole or for `YAMLEditor`. Lines are indented relative to their key or dash.
+package struct YAMLFragment {
     /// What YAML 1.1 or 1.2 reads as something other than a string.
     private static let words: Set = ["true", "false", "yes", "no", "on", "off", "y", "n", "null", "nan", "inf"]
 
     /// Whether a string of several lines becomes a literal block, and not a quoted line.
     var usesBlocks = true
+
+    /// Ends with a newline.
+    package static func document(_ value: JSONValue) -> String {
+        (self.hasEntries(value) ? YAMLFragment().lines(of: value) : [self.inline(value)]).map { $0 + "\n" }.joined()
+    }
 
     /// The entries of a list or a mapping.
     func lines(of value: JSONValue) -> [String] {
@@ -25,7 +30,7 @@ struct YAMLFragment {
         else { return [" " + Self.inline(value, inFlow: false)] }
         let chomping = text.hasSuffix("\n\n") ? "+" : text.hasSuffix("\n") ? "" : "-"
         let lines = text.split(separator: "\n", omittingEmptySubsequences: false).dropLast(chomping == "-" ? 0 : 1)
-        return [" |" + (text.first?.isWhitespace == true ? "2" : "") + chomping]
+        return [" |" + (text.unicodeScalars.first?.isSpace == true ? "2" : "") + chomping]
             + Self.indented(lines.map(String.init), by: 2)
     }
 
@@ -41,6 +46,7 @@ struct YAMLFragment {
         case .array(let elements): "[" + elements.map { self.inline($0) }.joined(separator: ", ") + "]"
         case .object(let members):
             "{" + members.map { self.scalar($0.key) + ": " + self.inline($0.value) }.joined(separator: ", ") + "}"
+        case .number, .numeral: self.number(value.json)
         default: value.json
         }
     }
@@ -63,6 +69,14 @@ struct YAMLFragment {
 
     static func indented(_ lines: some Sequence<String>, by count: Int) -> [String] {
         lines.map { $0.isEmpty ? "" : String(repeating: " ", count: count) + $0 }
+    }
+
+    /// YAML 1.1 reads an exponent only after a fraction, and with a sign.
+    private static func number(_ text: String) -> String {
+        let parts = text.split { $0 == "e" || $0 == "E" }
+        guard parts.count == 2 else { return text }
+        let sign = parts[1].first?.isNumber == true ? "+" : ""
+        return "\(parts[0])\(parts[0].contains(".") ? "" : ".0")e\(sign)\(parts[1])"
     }
 
     private static func prefixed(_ prefix: String, _ lines: [String]) -> [String] {

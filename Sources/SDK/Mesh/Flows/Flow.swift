@@ -87,10 +87,7 @@ public struct Flow<Input: Codable & Sendable, Output: Codable & Sendable>: Agent
 
     /// ``definition`` as YAML, for `meshnode apply`.
     public var yaml: String {
-        get throws(AgentError) {
-            let definition = try self.document
-            return YAMLWriter.text(ofJSON: JSON.encode(definition)) ?? definition.json
-        }
+        get throws(AgentError) { YAMLFragment.document(try self.document) }
     }
 
     /// Interprets the flow.
