@@ -9,20 +9,20 @@ internal import Synchronization
 /// One execution of a run's function in a worker. It takes the steps that the worker's frames ask for.
 package final class WorkerExecution: Sendable {
     /// What the worker sends about a step that it executes.
-    private enum StepFrame: Sendable {
+    enum StepFrame: Sendable {
         case output(WorkerFrame.Output)
         case end(WorkerFrame.Outcome)
     }
 
     /// A step, a wait or the body, in a task of its own.
-    private struct Open {
+    struct Open {
         /// Nil until it first suspends.
         var task: Task<Void, Never>?
         /// Only of a step that the worker executes.
         var frames: AsyncStream<StepFrame>.Continuation?
     }
 
-    private struct State {
+    struct State {
         var open: [String: Open] = [:]
         /// How many of them are steps that the worker executes, and the open keys inside those that have any.
         var steps = 0
@@ -50,8 +50,8 @@ package final class WorkerExecution: Sendable {
     let channel: WorkerChannel
     let granting = Mutex(Granting())
     let chats = Mutex(WorkerChat.Table())
-    private let contract: AgentContract
-    private let state = Mutex(State())
+    let contract: AgentContract
+    let state = Mutex(State())
 
     init(_ run: RunContext, of attempt: Attempt, contract: AgentContract, channel: WorkerChannel) {
         self.run = run
@@ -159,7 +159,7 @@ package final class WorkerExecution: Sendable {
         self.attempt.service.settings.recordsArguments && self.contract.recordsSteps != false
     }
 
-    private var streamsValues: Bool { self.contract.chunkSchema.map { $0["type"] != "string" } ?? false }
+    var streamsValues: Bool { self.contract.chunkSchema.map { $0["type"] != "string" } ?? false }
 
     /// Returns the `finish` frame, or nil if the worker has gone.
     func serve() async throws -> WorkerFrame.Outcome? {
@@ -258,271 +258,8 @@ package final class WorkerExecution: Sendable {
         }
     }
 
-    private func checkIsFree(_ key: String) throws {
-        guard key == WorkerFrame.body || self.state.withLock({ $0.open[key] != nil }) else { return }
-        throw AgentError(.invalidArgument, "its key is in use")
-    }
-
-    private func handle(_ frame: WorkerFrame) async throws {
-        switch frame {
-        case .output where self.attempt.isDryRun, .cancel where self.attempt.isDryRun: break
-        case .drain: self.attempt.noteDrainOfWorker()
-        case .stopped: self.endGrant()
-        case .finish, .note: break
-        case .output(let key, let output):
-            let open = self.state.withLock { $0.open[key] }
-            let frames = open == nil && key == WorkerFrame.body ? self.beginBody() : open?.frames
-            frames?.yield(.output(output))
-            if case .progress(let value) = output { self.attempt.note(progress: value) }
-            self.attempt.noteActivity()
-        case .end(let key, let outcome):
-            if key == WorkerFrame.body { try self.checkIsFree(key) }
-            self.note(clock: outcome.clock)
-            self.state.withLock { $0.open[key] }?.frames?.yield(.end(outcome))
-        case .busy: self.attempt.noteActivity()
-        case .readID: self.attempt.noteReadOfID()
-        case .again(let key):
-            // A failure has ended the attempt, and is no fault of the worker.
-            try? await self.attempt.beginTryInMemory(at: key)
-        case .cancel(let key):
-            await self.cancel(key)
-            self.granting.withLock { $0.barriers += 1 }
-        case .warn(let key, let message): await self.attempt.warn(message, at: key)
-        case .described(let key, let description): self.attempt.note(description, of: key)
-        case .skip(let key): self.attempt.skip(prefix: key)
-        case .stall(let key, let reason):
-            self.attempt.note(RunStall(at: key, String(reason.prefix(1_024))), stopping: key)
-        case .step(let key, let step):
-            try self.checkIsFree(key)
-            if self.admits(key) { self.beginStep(step, key: key) }
-        case .request(let key, let request):
-            try self.checkIsFree(key)
-            guard self.admits(key) || !request.isStep else { return }
-            self.attempt.note(request.serves, at: key)
-            // A cancel may come before the task has begun.
-            if case .receive(let frame) = request { self.attempt.beginReceive(of: frame.name, at: key) }
-            self.spawn(key, frames: nil, hasPosition: request.isStep) {
-                // In a dry run, the time that the node takes to answer is no silence of the worker.
-                let holds = self.attempt.isDryRun && !request.isStep
-                if holds { self.attempt.hold() }
-                defer { if holds { self.attempt.releaseHold() } }
-                if case .ask = request { try await self.untilBodyHasBegun() }
-                return try await self.answer(request, key: key)
-            }
-        }
-    }
-
-    /// While the run undoes its steps, nothing else that is new gets an answer.
-    private func admits(_ key: String) -> Bool {
-        guard self.state.withLock({ $0.undo != nil }) else { return true }
-        self.attempt.noteActivity()
-        guard key.hasPrefix(WorkerFrame.undoPrefix) else { return self.attempt.recordedEnd(of: key) != nil }
-        self.attempt.beginUndo()
-        self.state.withLock { $0.undo?.removeAll { WorkerFrame.undoPrefix + $0 == key } }
-        return true
-    }
-
-    /// Code that does not fit the journal must not cancel a question or a child that fitting code waits for.
-    private func cancel(_ key: String) async {
-        let task = self.state.withLock { $0.open[key] }?.task
-        let attempt = self.attempt
-        let (start, isSafe, isReceive) = attempt.stepToCancel(at: key)
-        guard task != nil || isReceive else { return }
-        attempt.factSources.withLock { $0.noteCancel(of: key) }
-        let cancel: @Sendable () async -> Void = {
-            task?.cancel()
-            // The signal is back in the queue before the function's next step.
-            guard isReceive else { return }
-            await task?.value
-            await attempt.returnSignal(of: key)
-        }
-        guard let start, !isSafe else { return await cancel() }
-        attempt.service.engine.tasks.spawn {
-            guard let outcome = try? await attempt.awaitReplay(before: start) as RunStall?? else { return }
-            if let stall = outcome { return attempt.note(stall) }
-            if !attempt.isStalled { await cancel() }
-        }
-    }
-
-    /// Readers stop at a question, so the journal must name the text that was streamed before it.
-    private func untilBodyHasBegun() async throws {
-        var backoff = PollBackoff(for: .seconds(2))
-        while self.state.withLock({ $0.open[WorkerFrame.body] != nil && $0.body == nil }),
-            let claim = try? await self.attempt.service.record(of: self.run.id)?.open?.claim,
-            !claim.steps.contains(WorkerFrame.body), try await backoff.wait()
-        {}
-    }
-
-    private func beginStep(_ frame: WorkerFrame.Step, key: String, end: WorkerFrame.Outcome? = nil) {
-        let since = self.note(clock: frame.clock)
-        var start = StepStart(frame, key: key, node: self.channel.node)
-        self.attempt.note(frame.serves, at: key)
-        if self.order != nil {
-            start.work?.item = frame.item.map { String($0.prefix(16)) }
-            self.state.withLock { state in
-                state.turn += 1
-                start.work?.turn = state.turn
-            }
-        }
-        if let purpose = frame.purpose {
-            start.work?.purpose = purpose.stored {
-                self.contract.recordsSteps == false ? nil : Secrets.redactor.redact($0)
-            }
-        }
-        if frame.parks == true { self.attempt.allowParking(inside: key) }
-        let (frames, continuation) = AsyncStream.makeStream(of: StepFrame.self)
-        if let end {
-            self.note(clock: end.clock)
-            continuation.yield(.end(end))
-        }
-        // A run can name an interrupted step with an undo only if the journal has its start.
-        let isEager = frame.eager == true || frame.undo == true
-        let asked: Attempt.StepMode = frame.once == true ? .once : isEager ? .plain : .lazy
-        let mode = frame.begun == true ? .begun(since) : asked
-        self.spawn(key, frames: continuation) { [start] in
-            if let end = try await self.attempt.substitute(for: start) { return NodeFrame.Answer(end) }
-            if start.kind == .undo { try await ChildUndo(self.attempt)?.undoChildren(before: start.of ?? key) }
-            var outcome: StepEnd?
-            defer { self.attempt.tries.withLock { $0.requests[key] = nil } }
-            let end = try await self.attempt.execute(start, mode: mode) { step in
-                self.order?.note(key, mayEnd: false)
-                defer { self.order?.note(key, mayEnd: true) }
-                if frame.begun != true {
-                    var order = NodeFrame.Execute(
-                        idempotencyKey: step.unreadKey, traceparent: StepActivity.current?.traceparent)
-                    if self.wantsArguments { order.wantsInput = true }
-                    order.requests = self.attempt.tries.withLock { $0.requests[key] }.map {
-                        NodeFrame.Requests(run: $0.run, key: $0.key, failed: $0.failed ?? [])
-                    }
-                    try await self.send(.answer(key: key, .execute(order)))
-                }
-                let began = wallClock() - (frame.begun == true ? (ContinuousClock.now - since).wholeMilliseconds : 0)
-                let end = try await self.follow(frames, of: step, values: start.values == true)
-                // A worker without the feature `retries` does not say whether the step has read its key.
-                if end.keyed == true || !self.channel.features.contains(WorkerFrame.retriesFeature) {
-                    _ = step.idempotencyKey
-                }
-                if let failed = end.failedRequests, self.attempt.keepsAnswers {
-                    let keys = failed.prefix(EarlierRequests.failedMax).map { $0.prefix(EarlierRequests.keyLength) }
-                    self.attempt.tries.withLock { $0.failedRequests[key] = keys.map { String($0) } }
-                }
-                step.files.withLock { $0 = end.files }
-                self.note(end, ofStepSince: began)
-                outcome = StepEnd(key: key, error: end.error.map { AgentError(wrapping: self.error($0)) })
-                try self.keepChanges(refusingSecretsIn: end, of: start, in: step, servesModel: frame.serves != nil)
-                if let error = outcome?.error { throw error }
-                return end.value ?? .null
-            }
-            guard let outcome, outcome.error == end.error else { return NodeFrame.Answer(end) }
-            return .recorded
-        }
-    }
-
-    private func note(_ end: WorkerFrame.Outcome, ofStepSince began: UInt64) {
-        guard let activity = StepActivity.current else { return }
-        if let input = end.input { activity.note(input: input) }
-        for one in end.tries ?? [] {
-            activity.noteFailedTry(
-                self.error(one.error), started: began + UInt64(one.started), ended: began + UInt64(one.ended))
-        }
-        if let last = end.tries?.last { activity.noteLastTry(started: began + UInt64(last.next)) }
-    }
-
-    private func beginBody() -> AsyncStream<StepFrame>.Continuation {
-        let values = self.streamsValues
-        var work = StepStart.Work(node: self.channel.node)
-        work.streamsValues = values
-        let start = StepStart(key: WorkerFrame.body, kind: .body, action: .worker(work))
-        let (frames, continuation) = AsyncStream.makeStream(of: StepFrame.self)
-        let task = Task {
-            let end = try? await self.attempt.execute(start, mode: .background) { step in
-                _ = try await self.follow(frames, of: step, values: values)
-                return .null
-            }
-            continuation.finish()
-            self.state.withLock { $0.body = end }
-        }
-        self.state.withLock { $0.open[WorkerFrame.body] = Open(task: task, frames: continuation) }
-        return continuation
-    }
-
-    private func endBody(usage: FrameUsage?) async {
-        if self.state.withLock({ $0.open[WorkerFrame.body] }) == nil, usage?.usage ?? Usage() != Usage() {
-            _ = self.beginBody()
-        }
-        guard let body = self.state.withLock({ $0.open[WorkerFrame.body] }) else { return }
-        body.frames?.yield(.end(WorkerFrame.Outcome(usage: usage)))
-        await withTaskCancellationHandler {
-            await body.task?.value
-        } onCancel: {
-            body.task?.cancel()
-        }
-    }
-
-    /// Passes a step's chunks and progress on, and returns its `end` frame.
-    private func follow(_ frames: AsyncStream<StepFrame>, of step: RunStep, values: Bool) async throws
-        -> WorkerFrame.Outcome
-    {
-        for await frame in frames {
-            switch frame {
-            case .output(.chunk(let data)): step.chunk(ChunkText.text(of: data, values: values))
-            case .output(.progress(let data)): step.progress(data)
-            case .output(.reset): step.reset()
-            case .end(let frame):
-                if let count = frame.usage { step.count(count.usage) }
-                if let model = frame.usage?.model { StepActivity.current?.note(model: model) }
-                return frame
-            }
-        }
-        throw CancellationError()
-    }
-
-    /// Runs `answer` in a task, and sends the frame that it returns. The task starts before the next frame is read.
-    private func spawn(
-        _ key: String, frames: AsyncStream<StepFrame>.Continuation?, hasPosition: Bool = true,
-        _ answer: @escaping @Sendable () async throws -> NodeFrame.Answer?
-    ) {
-        let wasRecorded = self.attempt.recordedEnd(of: key) != nil
-        let order = hasPosition ? self.order : nil
-        order?.note(key, mayEnd: true)
-        self.state.withLock { $0.set(Open(frames: frames), at: key) }
-        let task = Task.immediate {
-            defer { order?.close(key) }
-            var frame: NodeFrame.Answer?
-            do { frame = try await answer() } catch {
-                self.attempt.abandon(ifMeshFailed: error)
-                guard !self.attempt.isClosed else { return }
-                frame = NodeFrame.Answer(StepEnd(key: key, error: AgentError(wrapping: error)))
-                if order != nil, frame != nil { await self.recordRefusal(error, of: key) }
-            }
-            if wasRecorded { frame = frame?.replayed ?? .canceled }
-            if let order, !Task.isCancelled, !self.attempt.isDryRun {
-                frame = (try? await order.announce(key, of: self.attempt)).map { frame ?? .canceled }
-            }
-            if self.attempt.isDryRun { self.attempt.noteActivity() }
-            frames?.finish()
-            self.state.withLock { $0.set(nil, at: key) }
-            await self.updateSlot()
-            if let frame, !Task.isCancelled { try? await self.send(.answer(key: key, frame), term: self.nextTerm()) }
-        }
-        self.state.withLock { $0.open[key]?.task = task }
-    }
-
-    /// Gives the slot back while the function waits and executes no step.
-    private func updateSlot() async {
-        let changed = self.state.withLock { state -> Bool? in
-            // A step with an open step inside waits for that one, and so do those that are queued behind it. Otherwise
-            // parents could hold every slot that their children need.
-            let isWaiting =
-                state.open.count > (state.open[WorkerFrame.body] == nil ? 0 : 1)
-                && state.inner.count >= min(state.steps, AgentLimits.openStepsMax)
-            return exchange(&state.isWaiting, with: isWaiting) == isWaiting ? nil : isWaiting
-        }
-        if let changed, !self.attempt.isDryRun { try? await self.channel.setWaiting(changed) }
-    }
-
     /// An error that passes through from a child keeps the place where it arose.
-    private func error(_ failure: FrameFailure) -> AgentError {
+    func error(_ failure: FrameFailure) -> AgentError {
         let place: JSONObject = ["node": .string(self.channel.node), "worker": .string(self.channel.instance)]
         return AgentError(
             failure.code, failure.message, hint: failure.hint ?? "",
