@@ -63,7 +63,7 @@ public final class Runtime: Sendable {
         self.services = services
         let node = PartitionNode(
             partitions, storage: storage, network: link, definitions: definitions, installed: self.installed,
-            handlers: handlers, runtime: configuration, metrics: self.metrics, logger: logger,
+            handlers: handlers, runtime: configuration, gate: self.gate, metrics: self.metrics, logger: logger,
             notify: services.notify
         ) { number, answer in requests.answered(number, by: nil, answer) }
         self.partitions = node

@@ -36,7 +36,11 @@ class FullDeadLetters(NodeCase):
         wait_until("status names the cause", lambda: "are full; replay or purge" in self.node.command("status").stdout)
         self.assertEqual(tries.read_text().split(), [str(number) for number in range(ROOM + 1)])
 
-        # New code does not run the failed message again, since it may have had an effect.
+        # Neither a new leader nor new code runs the failed message again, since it may have had an effect.
+        self.node.stop()
+        self.node.start()
+        wait_until("the actor pauses again", lambda: "are full; replay or purge" in self.node.command("status").stdout)
+        self.assertEqual(tries.read_text().split(), [str(number) for number in range(ROOM + 1)])
         tries.with_name("tries.repaired").touch()
         self.cli("restart", "ledger")
         self.cli("deadletters", "replay", "--prefix", "/ledger")

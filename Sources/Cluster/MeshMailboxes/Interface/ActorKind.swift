@@ -65,8 +65,11 @@ public protocol ActorKinds: Sendable {
     func kind(of path: ActorPath) throws(MeshError) -> ActorKind
     /// No timer fires meanwhile.
     var isPaused: Bool { get }
+    /// Whether every replica can read the log commands of this release.
+    var supportsCurrentFormats: Bool { get }
 }
 
 extension ActorKinds {
     public var isPaused: Bool { false }
+    public var supportsCurrentFormats: Bool { true }
 }

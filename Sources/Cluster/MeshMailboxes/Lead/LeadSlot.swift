@@ -173,6 +173,8 @@ final class LeadSlot {
     var failures = 0
     /// A message has failed for good, and waits for room among the dead letters.
     @Indirect var unburied: (offset: MailboxOffset, error: MeshError, isUnheardError: Bool)?
+    /// An operator wants another try of the message that the log has as unburied.
+    var ignoresUnburied = false
     /// Why it cannot run, if it cannot.
     var obstacle: String?
     /// The obstacle is that it could not be started.

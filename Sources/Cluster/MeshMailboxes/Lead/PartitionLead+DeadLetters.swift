@@ -15,7 +15,11 @@ extension PartitionLead {
         } else if case .waiting(let message) = source {
             self.slots[path]?.isGivenBack = true
             self.slots[path]?.unburied = (message.offset, error, isUnheardError)
-            self.giveBack(message, at: path)
+            // The next leader must not run it again, unless its turns can have no effect outside the log.
+            guard let kind = self.slots[path]?.kind, !kind.isInline, !kind.retry.isTransactional,
+                self.kinds.supportsCurrentFormats
+            else { return self.giveBack(message, at: path) }
+            self.fail(source, at: path, error, .unburied, pause: .zero, at: now)
         } else {
             // The message must enter the mailbox first. Its turn was inline, so another try repeats no effect.
             self.fail(source, at: path, error, .retry(after: 0, isError: true), pause: pause, at: now)
@@ -31,6 +35,16 @@ extension PartitionLead {
         guard self.hasRoomForDeadLetter(of: path, over: state, at: now) else { return false }
         self.giveUp(message, of: path, error, .keptDeadLetter)
         return true
+    }
+
+    /// Learns of the message that an earlier leader has found no room for. The log does not keep its error.
+    func recallUnburied(_ slot: LeadSlot, in record: ActorRecord?) {
+        guard let trial = record?.trials.first(where: \.isUnburied), slot.unburied == nil, !slot.ignoresUnburied
+        else { return }
+        let error = MeshError(
+            .handlerFailed, "the message has failed under an earlier leader, while the dead letters were full",
+            hint: "it is a dead letter now; 'meshnode logs --all' may say why", accepted: .yes)
+        slot.unburied = (trial.offset, error, isUnheardError: false)
     }
 
     /// A message that has found no room does not run again. Returns whether it keeps the actor from its next turn.

@@ -10,6 +10,7 @@ extension PartitionLead {
         into effects: inout Effects
     ) -> MailboxOffset? {
         let record = state.actor(path)
+        self.recallUnburied(slot, in: record)
         while let arrival = slot.ephemerals.first, arrival.letter.envelope.message.isExpired(at: context.wall) {
             _ = slot.ephemerals.popFirst()
             self.intake.leaveSlot(arrival, isEphemeral: true)

@@ -380,7 +380,9 @@ extension PartitionLead {
         of path: ActorPath, _ slot: LeadSlot, before next: MailboxOffset?, over state: PartitionState, at now: Instant
     ) -> Instant? {
         if let until = slot.pausedUntil { return until > now ? until : nil }
-        guard let next, let trial = state.actor(path)?.trial(of: next), trial.retryAt > 0 else { return nil }
+        guard let next, let trial = state.actor(path)?.trial(of: next), trial.retryAt > 0, !trial.isUnburied else {
+            return nil
+        }
         // Log time stands still between entries, and no wall clock moves it.
         let logTime = state.totals.logTime + UInt64(clamping: (now - self.appliedAt).nanoseconds / 1_000_000)
         return trial.retryAt > logTime ? now + .milliseconds(Int64(clamping: trial.retryAt - logTime)) : nil

@@ -129,7 +129,11 @@ extension PartitionLead {
         {
             token = granted
         }
-        let isEnd = if case .retry = failure.disposition { false } else { true }
+        let isEnd =
+            switch failure.disposition {
+            case .retry, .unburied: false
+            case .deadLetter, .unheardError, .keptDeadLetter, .expired: true
+            }
         let outcome = Outcome.failed(failure.error)
         let letter =
             isEnd && !failure.isUnheardError
@@ -170,6 +174,7 @@ extension PartitionLead {
     ) {
         let id = message.envelope.message.id
         switch outcome {
+        case .retrying where failure.disposition == .unburied: break
         case .retrying(let attempts):
             self.tally.retried += 1
             effects.put(.noted(.retried(failure.path, id, attempts: attempts, reason: failure.error.message)))

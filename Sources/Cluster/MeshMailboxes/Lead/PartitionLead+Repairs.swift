@@ -68,7 +68,7 @@ extension PartitionLead {
         }
         switch pending.repair {
         case .retry:
-            slot.unburied = nil
+            (slot.unburied, slot.ignoresUnburied) = (nil, true)
             self.endRepair(of: path, with: .repaired, into: &effects)
         case .patch(let changes, let version):
             // The turn brings a grant of its own, which fences any earlier activation.

@@ -22,6 +22,10 @@ public struct ActorRecord: Hashable, Sendable {
         public var errors: UInt16 = 0
         /// Log time before which it is not tried again.
         public var retryAt: UInt64 = 0
+
+        /// As `retryAt`, it says that the message waits for room among the dead letters.
+        static let never = UInt64.max - 1
+        public var isUnburied: Bool { self.retryAt == Self.never }
     }
 
     /// How many turns were applied.
@@ -106,7 +110,7 @@ public struct ActorRecord: Hashable, Sendable {
     mutating func forgetGrants() {
         guard self.trials.contains(where: { $0.grants > 0 }) else { return }
         for place in self.trials.indices { self.trials[place].grants = 0 }
-        self.trials.removeAll { $0.failures == 0 }
+        self.trials.removeAll { $0.failures == 0 && !$0.isUnburied }
     }
 }
 

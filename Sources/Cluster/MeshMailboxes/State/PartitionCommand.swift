@@ -111,6 +111,8 @@ public struct Failure: Hashable, Sendable {
         case unheardError
         /// A dead letter that never gives way to newer ones.
         case keptDeadLetter
+        /// It has failed for good, and stays in the mailbox until the dead letters have room. It waits for the version gate.
+        case unburied
         /// Its deadline has passed. If it was never tried, its idempotency key is free again: of one that was, nobody knows what it
         /// has done outside of the mesh.
         case expired(wasTried: Bool)

@@ -25,6 +25,13 @@ extension PartitionState {
                 return .tooManyRetries
             }
             return .retrying(attempts: Int(failures) + 1)
+        case .unburied:
+            // The dead letter will count this failure.
+            let limit = self.rules.trialsMax
+            let isNoted = self.actors.change(path) { actor in
+                actor.tried(consumption.offset, limit: limit) { ($0.grants, $0.retryAt) = (0, ActorRecord.Trial.never) }
+            }
+            return isNoted ? .retrying(attempts: Int(failures)) : .tooManyRetries
         case .deadLetter, .unheardError, .keptDeadLetter:
             // The last try is among them: of a host that did not live to tell, its grant says so.
             let last = UInt16(max(1, trial?.grants ?? 0))
@@ -81,7 +88,7 @@ extension PartitionState {
             switch failure.disposition {
             case .unheardError: .unheardErrors
             case .keptDeadLetter: .kept
-            case .deadLetter, .retry, .expired: .standard
+            case .deadLetter, .retry, .unburied, .expired: .standard
             }
         let record = DeadLetterRecord(
             path: failure.path, id: envelope.message.id, sender: envelope.message.sender, reason: failure.reason,

@@ -181,7 +181,7 @@ private struct Needs {
             self.add(failure.path)
             self.add(failure.consumption)
             switch failure.disposition {
-            case .retry, .expired(wasTried: true): break
+            case .retry, .unburied, .expired(wasTried: true): break
             case .deadLetter, .unheardError, .keptDeadLetter:
                 self.add(PartitionKeys.message(failure.path, failure.consumption.offset))
             case .expired(wasTried: false):

@@ -19,7 +19,7 @@ struct LiveActor: Sendable {
     /// The message that holds up the others: the one in its turn, else one that has failed, else the first.
     var head: MailboxOffset? {
         if let turn = self.activity?.turn { return turn.offset }
-        return self.record?.trials.first { $0.failures > 0 }?.offset ?? self.record?.first
+        return self.record?.trials.first { $0.failures > 0 || $0.isUnburied }?.offset ?? self.record?.first
     }
 
     var failures: Int { Int(self.head.flatMap { self.record?.trial(of: $0) }?.failures ?? 0) }

@@ -11,8 +11,10 @@ struct RegisteredKinds: ActorKinds {
 
     let definitions: any DefinitionRegistry
     let installed: InstalledExtensions
+    let gate: VersionGate
 
     var isPaused: Bool { self.definitions.isPaused }
+    var supportsCurrentFormats: Bool { self.gate.version >= MeshVersion.current }
 
     /// In a paused mesh nobody answers for a hosted actor, so its mailbox waits as if it had no definition.
     func kind(of path: ActorPath) throws(MeshError) -> ActorKind {

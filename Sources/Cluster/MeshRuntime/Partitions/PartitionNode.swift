@@ -81,12 +81,12 @@ public final class PartitionNode: Sendable {
     init(
         _ configuration: Configuration, storage: any Storage & GroupStorage, network: any PeerNetwork,
         definitions: any DefinitionRegistry, installed: InstalledExtensions, handlers: any ActorHandlers,
-        runtime: RuntimeConfiguration,
+        runtime: RuntimeConfiguration, gate: VersionGate,
         metrics: RuntimeMetrics, logger: Logger, notify: @escaping @Sendable ([UInt8]) -> Void,
         answer: @escaping @Sendable (UInt64, Answer) -> Void
     ) {
         let results = CommandResults()
-        let kinds = RegisteredKinds(definitions: definitions, installed: installed)
+        let kinds = RegisteredKinds(definitions: definitions, installed: installed, gate: gate)
         let surroundings = PartitionSurroundings(
             network: network, kinds: kinds, evictor: ActivationEvictor(limit: ActivationLimit(runtime.activeActorsMax)),
             logger: logger, clock: configuration.clock, answer: answer, notify: notify, done: { results.done($0, $1) })

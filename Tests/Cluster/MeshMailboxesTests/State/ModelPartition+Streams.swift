@@ -20,6 +20,7 @@ extension ModelPartition {
         guard let waiting = actor.waiting.first(where: { $0.offset == offset }) else { return .notQueued }
         let failures = actor.failures[offset, default: 0]
         switch failure.disposition {
+        case .unburied: preconditionFailure("the generator makes no such failure")
         case .retry:
             guard actor.tried.contains(offset) || actor.tried.count < self.rules.trialsMax else {
                 return .tooManyRetries

@@ -170,6 +170,7 @@ struct LedgerWatch: Sendable {
         switch failure.disposition {
         case .deadLetter, .keptDeadLetter, .unheardError: self.count(.deadLetter)
         case .expired: self.count(.expiry)
+        case .unburied: break
         case .retry:
             self.count(.retry)
             guard let request = self.requests[failure.consumption.id] else { return }

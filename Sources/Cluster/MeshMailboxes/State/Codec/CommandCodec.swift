@@ -176,6 +176,7 @@ extension WireWriter {
         case .expired(let wasTried): self.write((wasTried ? 3 : 4) as UInt8)
         case .unheardError: self.write(5 as UInt8)
         case .keptDeadLetter: self.write(7 as UInt8)
+        case .unburied: self.write(8 as UInt8)
         }
         self.write(failure.outbox)
     }
@@ -271,6 +272,7 @@ extension WireReader {
         case 5: disposition = .unheardError
         case 6: disposition = .retry(after: try self.read(), isError: true)
         case 7: disposition = .keptDeadLetter
+        case 8: disposition = .unburied
         default: throw WireError(.unknownKind, at: start)
         }
         return Failure(
