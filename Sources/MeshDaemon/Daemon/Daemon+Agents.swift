@@ -86,7 +86,10 @@ extension Daemon {
         let a2a = A2ARoutes(engine, hasSnakeCase: self.configuration.a2aHasSnakeCase)
         let webhooks = WebhookDelivery(
             engine, loading: a2a.notification, signing: WebhookSignature.standard,
-            senders: [RunWebhook.slackFormat: SlackReplies(http: models.http)])
+            senders: [
+                RunWebhook.slackFormat: SlackReplies(http: models.http),
+                RunWebhook.replyFormat: LateReplies(http: models.http),
+            ])
         self.runtime.install(webhooks.meshExtension)
         self.runtime.install(SessionCopier(engine, memory: memory).meshExtension)
         self.runtime.install(hub.meshExtension)

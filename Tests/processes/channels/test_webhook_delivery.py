@@ -131,10 +131,30 @@ class Delivery(AccessCase):
         agent = self.agent(self.model([Status(400, "a private cause")]), channels=[self.whatsapp(api)])
         [run] = self.write(agent, ("351", "hi"))["runs"]
         code = self.wait_run(run, "failed")["error"]["code"]
-        [notice] = api.requests
+        notice = api.wait_requests(1)
         self.assertEqual(
             notice.body["text"]["body"], f"There is no answer, because the run {run[:12]} has failed with {code}."
         )
+
+    def test_a_reply_url_hears_of_a_failure_a_retry_and_a_cancel(self):
+        receiver, model = self.webhook(*[["{}"]] * 3), self.model([Status(400, "a private cause")], echo, [self.gate()])
+        hook = {"type": "webhook", "config": {"secret": "${HOOK}", "reply_url": receiver.url}}
+        agent = self.agent(model, channels=[hook])
+
+        def send(id):
+            body = json.dumps({"id": id, "sender": "ann", "text": "hi"})
+            return self.post(agent, body, hub(body))["runs"][0]
+
+        run = send("1")
+        code, notice = self.wait_run(run, "failed")["error"]["code"], receiver.wait_requests(1)
+        error = {"code": code, "message": f"There is no answer, because the run {run[:12]} has failed with {code}."}
+        self.assertEqual(notice.body, {"id": "1", "sender": "ann", "run": run, "error": error})
+        self.assertLessEqual(hub(json.dumps(notice.body, separators=",:")).items(), dict(notice.headers).items())
+        retry = self.request("POST", f"/v1/runs/{run}/retry", {}, status=202)["id"]
+        self.assertEqual(receiver.wait_requests(2).body, {"id": "1", "sender": "ann", "run": retry, "output": "re: hi"})
+        self.cancel(send("2"))
+        notice = receiver.wait_requests(3)
+        self.assertEqual((notice.body["id"], notice.body["error"]["code"]), ("2", "canceled"))
 
     def test_the_input_is_a_template(self):
         agent = self.flow(channel(input="{{ event.title }}\n{{ event.body or '' }}", labels={"t": "{{ event.title }}"}))

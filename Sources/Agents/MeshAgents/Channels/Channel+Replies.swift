@@ -13,40 +13,54 @@ extension [Channel] {
     func replying(to run: RunContext, using http: OutboundClient, _ answer: () async throws -> JSONValue) async throws
         -> JSONValue
     {
-        guard let origin = run.variables["channel"],
-            let channel = self.filter({ $0.kind.rawValue == origin.string(at: "type") })
-                .dropFirst(Swift.max(0, origin["index"]?.integer ?? 0)).first,
+        guard let origin = run.variables["channel"], let channel = self.channel(of: origin),
             case (let id, let sender) = (origin.string(at: "id"), origin.string(at: "sender")),
             run.id == scoped(digest(run.agent, channel.idempotencyKey(of: id, from: sender)), to: channel.caller.id)
         else { return try await answer() }
-        func send(_ bodies: [JSONValue], as name: String) async throws {
-            for (index, body) in bodies.enumerated() {
-                _ = try await run.step("reply", name: channel.kind.rawValue, key: "\(name)/\(index)") { step in
-                    try await channel.deliver(body, key: step.idempotencyKey, using: http)
-                }
+        let output = try await answer()
+        for (index, body) in channel.replies(with: output, of: run.id, to: origin).enumerated() {
+            _ = try await run.step("reply", name: channel.kind.rawValue, key: "reply/\(index)") { step in
+                try await channel.deliver(body, key: step.idempotencyKey, using: http)
             }
         }
-        let output: JSONValue
-        do { output = try await answer() } catch let error as AgentError where channel.kind == .whatsapp {
-            // The error's message is for operators. The run fails with it, also if the notice cannot be sent.
-            let notice = "There is no answer, because the run \(run.id.prefix(12)) has failed with \(error.code)."
-            try? await send(WhatsApp.bodies(of: notice, to: sender), as: "notice")
-            throw error
-        }
-        let reply: JSONValue = ["id": .string(id), "sender": .string(sender), "run": .string(run.id), "output": output]
-        let bodies =
-            channel.kind == .whatsapp
-            ? WhatsApp.bodies(of: output.text, to: sender) : channel.replyURL == nil ? [] : [reply]
-        try await send(bodies, as: "reply")
         return output
+    }
+
+    /// - Parameter origin: the variable `channel` of a run that a message has started.
+    func channel(of origin: JSONValue) -> Channel? {
+        self.filter { $0.kind.rawValue == origin.string(at: "type") }
+            .dropFirst(Swift.max(0, origin["index"]?.integer ?? 0)).first
     }
 }
 
 extension Channel {
     private static let triesMax = 4
 
+    var sendsReplies: Bool { self.kind == .whatsapp || self.replyURL != nil }
+
+    /// The bodies that give a run's output to the sender of its message.
+    func replies(with output: JSONValue, of run: String, to origin: JSONValue) -> [JSONValue] {
+        if self.kind == .whatsapp { return WhatsApp.bodies(of: output.text, to: origin.string(at: "sender")) }
+        return self.sendsReplies ? [Self.reply(of: run, to: origin, ["output": output])] : []
+    }
+
+    /// The bodies that say that there is no answer. They have only the error's code, since its message is for operators.
+    func notices(of code: String, in run: String, to origin: JSONValue) -> [JSONValue] {
+        let cause = code == AgentError.canceled.code ? "was canceled" : "has failed with \(code)"
+        let text = "There is no answer, because the run \(run.prefix(12)) \(cause)."
+        if self.kind == .whatsapp { return WhatsApp.bodies(of: text, to: origin.string(at: "sender")) }
+        return [Self.reply(of: run, to: origin, ["error": ["code": .string(code), "message": .string(text)]])]
+    }
+
+    private static func reply(of run: String, to origin: JSONValue, _ outcome: JSONObject) -> JSONValue {
+        let message: JSONObject = [
+            "id": .string(origin.string(at: "id")), "sender": .string(origin.string(at: "sender")), "run": .string(run),
+        ]
+        return .object(message.merging(outcome) { $1 })
+    }
+
     /// Returns the status. Only failures that may pass are retried.
-    fileprivate func deliver(_ body: JSONValue, key: String, using http: OutboundClient) async throws -> UInt {
+    func deliver(_ body: JSONValue, key: String, using http: OutboundClient) async throws -> UInt {
         guard let url = try self.whatsApp?.messagesURL() ?? self.replyURL else { return 0 }
         await SecretVault.fetchKeys(for: self.storedSecrets)
         let token = try self.whatsApp?.accessToken.read()

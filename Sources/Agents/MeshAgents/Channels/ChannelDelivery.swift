@@ -197,6 +197,11 @@ struct ChannelDelivery {
             if let reason = self.ticketRefusal(of: start) { return .declined(reason) }
             try self.readInput(of: &start, for: channel)
             warnings += try await self.settleBase(of: &start, in: inbox)
+            if channel.sendsReplies, let origin = given.variables["channel"],
+                inbox.service.actors.mesh.supports(.currentFormats)
+            {
+                start.webhooks = [LateReplies.webhook(for: origin)]
+            }
             let limit = channel.limit ?? ChannelInbox.messageLimit
             _ = try await inbox.admits(start, from: message.sender, limit, rank: rank)
             return .taken([try await inbox.service.start(start)], warnings: warnings)

@@ -4,6 +4,10 @@ public struct RunWebhook: Codable, Equatable, Sendable {
     package static let runFormat = "run"
     /// The format for a run that a Slack message has started. Its `url` holds the thread.
     package static let slackFormat = "slack"
+    /// The format for a run whose channel sends replies. Its `url` holds the message. It waits for the version gate.
+    package static let replyFormat = "reply"
+    /// The webhooks of these formats also hear of the run's retries.
+    package static let formatsFollowingRetries = [runFormat, slackFormat, replyFormat]
 
     /// Unique within the run.
     public var id: String

@@ -162,7 +162,7 @@ extension RunMachine {
         // A successor reports again when it ends, and when its questions change. Only a start's webhook follows a retry.
         if self.record.lineage?.latest == run {
             self.notifyWebhooks(
-                formats: self.record.continuation == nil ? [RunWebhook.runFormat, RunWebhook.slackFormat] : nil)
+                formats: self.record.continuation == nil ? RunWebhook.formatsFollowingRetries : nil)
         }
         self.record.lineage?.latest = run
         self.record.lineage?.isOpen = isOpen ? true : nil
