@@ -56,6 +56,7 @@ extension Attempt {
         end.findings = end.findings ?? Findings()
         end.findings?.hasEffect = hasEffect || isPartial ? true : nil
         guard end.status != .completed, await self.refresh() else { return }
-        end.findings?.outline = isKnown ? ChildOutline(of: self.history) : ChildOutline()
+        end.findings?.outline =
+            isKnown ? ChildOutline(of: self.history, inCurrentFormats: self.supportsCurrentFormats) : ChildOutline()
     }
 }

@@ -38,6 +38,7 @@ package struct JournalCopy {
             // Only a step that may get its end needs the values. A record refers to those of other steps.
             row.end?.record = nil
             row.start.facts?.rank = nil
+            if !self.actors.mesh.supports(.currentFormats) { row.start.facts?.dropCurrentFormats() }
             if row.outcome != .completed, !row.has(.keepsEnd), !row.has(.mayStand) { row.end = nil }
             if let end = row.end { row.end = try await self.copy(end) }
             rows.append(.earlier(row))
@@ -90,6 +91,7 @@ package struct JournalCopy {
         if !step.hasSucceeded || step.end?.failedRequests != nil {
             start.facts?.requests = step.requests(in: self.history)
         }
+        if !self.actors.mesh.supports(.currentFormats) { start.facts?.dropCurrentFormats() }
         if !self.takesOver { start.work?.hasUndo = false }
         guard step.end != nil else { return ([.began(start)], []) }
         // The child and the cost belong to the earlier run.

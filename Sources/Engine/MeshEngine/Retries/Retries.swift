@@ -202,6 +202,11 @@ package struct Retries: CallerService {
     func start(_ copy: Copy, of history: RunHistory, _ request: RetryRequest) async throws {
         try history.checkHasKeptEarlierRuns()
         let plan = try RetryPlan(history, request)
+        if let row = plan.table.first(where: \.needsCurrentFormats) {
+            let reason = row.outcome == .unknown ? "may have been undone" : "has sent requests"
+            try self.engine.mesh.require(
+                .currentFormats, for: "step \(row.start.key) of run \(history.id) \(reason), and retries of such steps")
+        }
         if request.from != nil { try await self.checkAnswers(plan.kept, history, .fork) }
         let run = try await self.request(for: copy, of: history, lineage: plan.lineage(of: copy.id))
         try await self.hold(run, as: copy.id, of: history, signals: plan.signals)

@@ -30,7 +30,7 @@ package struct ChildOutline: Codable, Sendable {
 
 extension ChildOutline {
     /// Nil if a new start could repeat or lose an effect in spite of the rows, or if they are too large.
-    package init?(of run: RunHistory) {
+    package init?(of run: RunHistory, inCurrentFormats: Bool = true) {
         // Such a run may have reacted to a failure that a new start would not meet.
         let hasDetour = run.steps.values.contains {
             $0.start.slot != nil || $0.start.facts?.saw != nil && !$0.start.isBookkeeping
@@ -42,6 +42,10 @@ extension ChildOutline {
             !table.contains(where: { $0.has(.settled) })
         else { return nil }
         self.rows = table.filter(Self.isNeeded).map(Self.withoutValues)
+        for index in self.rows.indices where !inCurrentFormats {
+            guard !self.rows[index].needsCurrentFormats else { return nil }
+            self.rows[index].start.facts?.dropCurrentFormats()
+        }
         self.identity = run.record.identity(of: run.id)
         self.runs = (lineage?.earlier ?? []).prefix(Lineage.earlierMax - 1) + [run.id]
         guard JSON.encode(self).count <= Self.bytesMax else { return nil }

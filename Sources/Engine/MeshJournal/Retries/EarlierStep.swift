@@ -52,6 +52,11 @@ package struct EarlierStep: Codable, Sendable {
     private enum CodingKeys: String, CodingKey { case start, end, outcome, traits, question, input, path }
 
     package var slot: String { self.start.effect }
+    /// Without the facts that wait for the version gate, a retry is known to repeat or to lose an effect of it.
+    package var needsCurrentFormats: Bool {
+        let facts = self.start.facts
+        return self.outcome == .unknown && facts?.mayBeUndone == true || facts?.requests?.since != nil
+    }
     package var isProvisional: Bool { self.start.facts?.isProvisional == true }
 
     /// In the form that reads its values again.

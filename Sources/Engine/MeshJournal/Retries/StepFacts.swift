@@ -64,6 +64,9 @@ package struct StepFacts: Codable, Sendable {
 
     package init() {}
 
+    /// Drops what a retry derives from an earlier run, and may not store before the version gate.
+    package mutating func dropCurrentFormats() { (self.requests, self.mayBeUndone) = (nil, nil) }
+
     private enum CodingKeys: String, CodingKey {
         case saw, sharesBranch, isHidden, item, claims, isGuess, isSettled, isDrawn, hadEffect, outline, rank
         case scope, isProvisional, isApproved, isBorrowed, earlierTry
