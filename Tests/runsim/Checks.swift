@@ -37,7 +37,11 @@ enum Promise: String, CaseIterable {
     case askedFor = "nothing executes that the code has not asked for"
     case noQuestions = "an ordinary program asks nobody"
     case wayOn = "every run has a way on to completion"
+    case keptAnswers = "a step's next try sends no answered request again"
+    case lateUndo = "the cancel of a failed run undoes its steps"
+    case versionGate = "a retry stores no new field before the version gate"
 
+    static let ofTries = [Promise.keptAnswers, .lateUndo, .versionGate]
     static let ofRetries = [Promise.noRepeats, .noLosses, .ownOutcomes, .askedFor, .noQuestions, .wayOn]
     static let ofConversations = [
         Promise.validRequests, .messages, .ownResults, .knownEffects, .approvals, .accounts, .rewinds, .recordedFirst,

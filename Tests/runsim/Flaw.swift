@@ -52,7 +52,15 @@ enum Flaw: String, CaseIterable, ExpressibleByArgument {
     case runInDigest
     case nobodySettles
 
+    /// The worker does not get the keys of a step's earlier tries.
+    case forgottenRequests
+    /// A cancel leaves a failed run as it is.
+    case idleCancel
+    /// The nodes take the mesh for upgraded while it is not.
+    case earlyFormats
+
     var subject: Subject {
+        if Promise.ofTries.contains(self.promise) { return .tries }
         if Promise.ofRetries.contains(self.promise) { return .retries }
         return Promise.ofConversations.contains(self.promise) ? .conversations : .programs
     }
@@ -96,6 +104,9 @@ enum Flaw: String, CaseIterable, ExpressibleByArgument {
         case .callForNextOrder: .askedFor
         case .runInDigest: .noQuestions
         case .nobodySettles: .wayOn
+        case .forgottenRequests: .keptAnswers
+        case .idleCancel: .lateUndo
+        case .earlyFormats: .versionGate
         }
     }
 

@@ -9,7 +9,7 @@ import MeshRuns
 
 /// What a search generates.
 enum Subject: String, CaseIterable, ExpressibleByArgument {
-    case programs, conversations, retries
+    case programs, conversations, retries, tries
 }
 
 /// The agents of one seed, and the clients that use them.

@@ -32,7 +32,7 @@ final class SimulatedNode: PartitionedMesh, @unchecked Sendable {
     /// Monotonic clocks have nothing in common, and the nodes' agreed times differ a little. In milliseconds.
     let bootTime: Int64
     let skew = Int64(Scheduler.shared.draw(-200...200))
-    let meshVersion = MeshVersion.current
+    let meshVersion: UInt16
     var isDraining = false
     /// Its services fail at once, as after a reset connection, while its attempts go on.
     var refusesRequests = false
@@ -46,6 +46,7 @@ final class SimulatedNode: PartitionedMesh, @unchecked Sendable {
 
     init(_ index: Int, life: Int, in world: World) {
         (self.index, self.localNode, self.world) = (index, NodeID(high: 1, low: UInt64(index)), world)
+        self.meshVersion = world.isUpgrading && world.flaw != .earlyFormats ? MeshVersion.previous : MeshVersion.current
         self.bootTime = Int64(life) * 1_000_000_000
         let logger = Logger(label: "simulation")
         let hub = world.cast == .nodes ? nil : WorkerHub(mesh: self, logger: logger)

@@ -51,10 +51,12 @@ final class SimulatedWorker: @unchecked Sendable {
         guard self.isUp, !self.isLeaving, !self.world.isOver, self.links.allSatisfy(\.isDraining) else { return }
         let link = WorkerLink(from: self, to: self.scheduler.pick(self.world.nodes), in: self.world)
         self.links.append(link)
+        var features: [JSONValue] = self.world.hasRetries ? ["order", "retries"] : ["order"]
+        if self.world.subject == .tries { features.append(.string(WorkerFrame.keptAnswersFeature)) }
         let hello: JSONValue = [
             "type": "hello", "protocol": 1, "instance": .string("\(self.name).\(self.life)"),
             "slots": .integer(self.slots), "agents": .array(self.world.scenario.contracts),
-            "features": self.world.hasRetries ? ["order", "retries"] : ["order"],
+            "features": .array(features),
             "clock": .integer(Int(self.clock)),
         ]
         link.post(JSON.encode(hello))

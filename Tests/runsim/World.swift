@@ -27,6 +27,8 @@ final class World: @unchecked Sendable {
     let cast: Cast
     /// The workers announce the feature `retries`.
     let hasRetries: Bool
+    /// The mesh still has a member of the last release.
+    let isUpgrading: Bool
     /// Their checks are off.
     let ignored: [Promise]
     private(set) var settings = AgentSettings()
@@ -38,8 +40,11 @@ final class World: @unchecked Sendable {
     private(set) lazy var partitions = Partitions(in: self)
     private(set) lazy var workload = Workload(in: self)
     private(set) lazy var scenario: any Scenario =
-        self.subject == .retries
-        ? BillingScenario(in: self) : self.conversation.map { ConversationScenario($0, in: self) } ?? self.workload
+        switch self.subject {
+        case .retries: BillingScenario(in: self)
+        case .tries: PaymentScenario(in: self)
+        case .programs, .conversations: self.conversation.map { ConversationScenario($0, in: self) } ?? self.workload
+        }
     private(set) lazy var checks = Checks(in: self)
     private(set) lazy var longRequests = LongRequests(in: self)
     private var brokenLinks: [[Int]] = []
@@ -48,7 +53,7 @@ final class World: @unchecked Sendable {
     private var lives = 0
     private var kinds: [Fault] = []
     private var ambushes = 0
-    private let subject: Subject
+    let subject: Subject
     /// Nil unless the seed generates a conversation.
     private let conversation: ConversationScenario.Kind?
     private let narrates: Bool
@@ -62,10 +67,11 @@ final class World: @unchecked Sendable {
         let kinds = ConversationScenario.Kind.allCases
         self.conversation = subject == .conversations ? kinds[Int(seed) % kinds.count] : nil
         self.cast =
-            subject == .retries
+            subject == .retries || subject == .tries
             ? .workers : self.conversation.map { $0 == .yaml ? .nodes : .workers } ?? flaw?.cast ?? cast
         let isOld = self.cast == .oldWorkers || self.conversation == .oldWorker || seed % 5 == 1
-        self.hasRetries = subject == .retries || !isOld
+        self.hasRetries = subject == .retries || subject == .tries || !isOld
+        self.isUpgrading = subject == .tries && seed % 4 == 0
         Chance.seeded.withLock { $0 = RandomSource(seed: ~seed) }
         self.settings.activationsMax = scheduler.pick([1, 2, 100])
         self.settings.commandsMax = scheduler.pick([2, 64])

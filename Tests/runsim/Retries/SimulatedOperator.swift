@@ -9,10 +9,6 @@ import MeshRuns
 final class SimulatedOperator: @unchecked Sendable {
     private typealias Work = Billing.Work
 
-    private final class Reply<Value>: @unchecked Sendable {
-        var result: Result<Value, any Error>?
-    }
-
     private static let roundsMax = 60
     /// In microseconds.
     private static let waitMax: Int64 = 200_000_000
@@ -22,17 +18,19 @@ final class SimulatedOperator: @unchecked Sendable {
     private let deletesChildren = Scheduler.shared.chance(25)
     private var expired: Set<Work> = []
     private var hasBeenAsked = false
-    private var refusal = ""
+    private let admin: SimulatedAdmin
     private let scenario: BillingScenario
     private let world: World
     private let scheduler = Scheduler.shared
 
-    init(in scenario: BillingScenario) { (self.scenario, self.world) = (scenario, scenario.world) }
+    init(in scenario: BillingScenario) {
+        (self.scenario, self.world, self.admin) = (scenario, scenario.world, SimulatedAdmin(in: scenario.world))
+    }
 
     func bill() async {
         let start = RunStart(agent: "billing", input: .integer(0), session: nil, idempotencyKey: "billing")
         var first: String?
-        while first == nil, await self.pause() { first = await self.request { try await $0.start(start) } }
+        while first == nil, await self.admin.pause() { first = await self.admin.request { try await $0.start(start) } }
         guard let first else { return }
         for _ in 0..<Self.roundsMax {
             guard await self.waitForRest(of: first) else {
@@ -46,12 +44,13 @@ final class SimulatedOperator: @unchecked Sendable {
             }
             await self.retry(run)
         }
-        self.scenario.require(false, .wayOn, "\(Self.roundsMax) retries have not completed the run. \(self.refusal)")
+        self.scenario.require(
+            false, .wayOn, "\(Self.roundsMax) retries have not completed the run. \(self.admin.refusal)")
     }
 
     private func retry(_ run: String) async {
         if self.record(run)?.open == nil { await self.changeCircumstances() }
-        guard let preview = await self.request({ try await $0.retries.preview(run) }) else { return }
+        guard let preview = await self.admin.request({ try await $0.retries.preview(run) }) else { return }
         let stalls = self.stalls(of: run) ?? []
         let (doubts, unsettled) = (stalls.flatMap { $0.unsettled ?? [] }, preview.unsettled.map(\.step))
         self.noteQuestions(unsettled, doubts: doubts, in: run)
@@ -76,7 +75,7 @@ final class SimulatedOperator: @unchecked Sendable {
         )
         self.scenario.round += 1
         if request.acceptsChanges { self.scenario.hasAcceptedChanges = true }
-        let retry = await self.request { [request] in try await $0.retries.retry(run, request).id }
+        let retry = await self.admin.request { [request] in try await $0.retries.retry(run, request).id }
         self.scenario.count(retry == nil ? .refusals : .retries)
     }
 
@@ -116,7 +115,7 @@ final class SimulatedOperator: @unchecked Sendable {
             self.world.note("> deletes the child \(call.result), \(latest.run)")
             self.expired.insert(call)
             self.scenario.count(.expiries)
-            _ = await self.request { [run = latest.run] in try await $0.delete(run) }
+            _ = await self.admin.request { [run = latest.run] in try await $0.delete(run) }
         }
         guard self.changes > 0, self.scheduler.chance(60) else { return }
         self.changes -= 1
@@ -124,7 +123,7 @@ final class SimulatedOperator: @unchecked Sendable {
         self.scenario.count(.changes)
         self.world.note("> changes the code: \(self.scenario.program)")
         for worker in self.world.workers { worker.kill() }
-        _ = await self.pause(1_000)
+        _ = await self.admin.pause(1_000)
     }
 
     // MARK: Runs
@@ -143,37 +142,10 @@ final class SimulatedOperator: @unchecked Sendable {
     /// The books are final only when no worker executes anything.
     private func waitForRest(of first: String) async -> Bool {
         let end = self.scheduler.now + Self.waitMax
-        while await self.pause(), self.scheduler.now < end {
+        while await self.admin.pause(), self.scheduler.now < end {
             guard self.world.partitions.isQuiet, !self.world.workers.contains(where: \.isBusy) else { continue }
             if self.stalls(of: self.latest(first)) != nil { return true }
         }
         return false
-    }
-
-    /// Returns false once the seed is over.
-    private func pause(_ milliseconds: Int = 200) async -> Bool {
-        try? await Task.sleep(for: .milliseconds(milliseconds))
-        return !self.world.isOver
-    }
-
-    /// Nil if it has failed. It is not repeated, since a settlement may no longer be true.
-    private func request<Value: Sendable>(_ body: @escaping @Sendable (AgentService) async throws -> Value) async
-        -> Value?
-    {
-        var node = self.scheduler.pick(self.world.nodes)
-        while !node.isRunning, await self.pause() { node = self.scheduler.pick(self.world.nodes) }
-        let reply = Reply<Value>()
-        node.spawn { engine in
-            do { reply.result = .success(try await body(engine.service(for: .admin))) } catch {
-                reply.result = .failure(error)
-            }
-        }
-        while reply.result == nil, node.engine != nil, await self.pause(20) {}
-        do { return try reply.result?.get() } catch {
-            self.refusal = "The last refusal: \(error)"
-            self.world.note("> \(self.refusal)")
-            _ = await self.pause(1_000)
-            return nil
-        }
     }
 }
