@@ -18,7 +18,7 @@ extension LongRunTests {
             let replay = ScriptedNode(Array(first.journal.value[...index]))
             try await replay.execute(program, seed: UInt64(index))
             try #require(replay.seen.value.prefix(count) == first.seen.value.prefix(count), "at \(index) of \(program)")
-            try #require(replay.warnings.value.isEmpty, "at \(index) of \(program)")
+            try #require(replay.stalls.value.isEmpty, "at \(index) of \(program)")
         }
     }
 
@@ -31,11 +31,15 @@ extension LongRunTests {
         #expect(Set(first.seen.value).count == 2 && replay.seen.value == first.seen.value.reversed())
     }
 
-    @Test("a replay that never asks for the next outcome continues with a warning")
-    func orderDeadline() async throws {
+    @Test("a replay that never asks for the next outcome stalls, unless that is a copy", arguments: [0, 1])
+    func orderDeadline(copied: Int) async throws {
         let node = ScriptedNode([.ended("0/gone#0", .recorded)])
-        try await node.execute(.step, seed: 0) { $0.changed = true }
-        #expect(node.seen.value == ["work#0"] && node.warnings.value == ["0/gone#0"])
+        try await node.execute(.step, seed: 0) { start in
+            start.changed = true
+            start.order?.copied = copied
+        }
+        #expect(node.seen.value == (copied == 0 ? [] : ["work#0"]))
+        #expect(node.stalls.value == (copied == 0 ? ["0/gone#0"] : []))
     }
 
     @Test("generated programs see the same on a node after a deploy")

@@ -15,7 +15,7 @@ final class ScriptedNode: FrameSink {
     }
 
     let seen = Shared<[String]>([])
-    let warnings = Shared<[String]>([])
+    let stalls = Shared<[String]>([])
     let journal: Shared<[Entry]>
     private let frames = Inbox<(frame: WorkerFrame, seen: Int)>()
 
@@ -70,7 +70,7 @@ final class ScriptedNode: FrameSink {
             for (frame, seen) in pending.isEmpty || self.frames.count > 0 ? try await self.frames.take() : [] {
                 switch frame {
                 case .finish: return
-                case .warn(let key, _): self.warnings.change { $0.append(key ?? "") }
+                case .stall(let key, _): return self.stalls.change { $0.append(key) }
                 case .note(let events): self.record(.note(events))
                 case .request(let key, .history): pending[key] = ([.result(.init([]))], false)
                 case .request(let key, _), .step(let key, _):

@@ -49,7 +49,9 @@ if environment["BANK_VERSION"] != nil {
 }
 if environment["SHOP"] != nil {
     workers.append(
-        MeshWorker(agents: [Checkout(), browse, insist, hasty], actors: [Order(), Vault()], virtualActors: [Echo()]))
+        MeshWorker(
+            agents: [Checkout(), browse, insist, hasty, deliver, nag, relay, linger, fickle],
+            actors: [Order(), Vault()], virtualActors: [Echo()]))
 }
 
 if ProcessInfo.processInfo.arguments.contains("--check") {

@@ -6,6 +6,7 @@
 import json
 import os
 import subprocess
+import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
@@ -145,11 +146,50 @@ class SwiftActors(AgentCase):
 
     def test_a_replay_does_not_repeat_the_calls_of_a_client(self) -> None:
         run = self.start("hasty", "hasty")
-        wait_until("the run has parked", lambda: "parked" in str(self.get(f"/v1/runs/{run}")))
+        self.wait_parked(run)
         self.request("POST", f"/v1/runs/{run}/resume", {"input": True})
         ended = self.wait_run(run)
         self.assertEqual((ended["output"], ended["attempts"]), ([9, 8], 2))
         self.assertEqual(len(self.call("/orders/hasty", "peek")), 1)
+
+    def wait_parked(self, run: str) -> None:
+        wait_until("the run has parked", lambda: "parked" in str(self.get(f"/v1/runs/{run}")))
+
+    def test_a_next_try_continues_the_failed_run_of_a_client(self) -> None:
+        self.assertEqual(self.ask("nag", "nagged")["output"], 9)
+        self.assertEqual(self.call("/stock/nagged", "take", count=0), 9)
+
+    def test_the_output_that_a_client_reads_is_recorded_and_a_retry_continues_its_run(self) -> None:
+        failed = self.ask("relay", "relayed", status="failed")["id"]
+        self.call("/stock/relayed-spare", "take", count=-1)
+        run = self.request("POST", f"/v1/runs/{failed}/retry", {}, status=202)["id"]
+        self.wait_parked(run)
+        for each in self.get("/v1/runs?agent=deliver")["runs"]:
+            self.node.request("DELETE", f"/v1/runs/{each['id']}")
+        self.request("POST", f"/v1/runs/{run}/resume", {"input": True})
+        self.assertEqual(self.wait_run(run)["output"], 9)
+        self.assertEqual(self.call("/stock/relayed", "take", count=0), 9)
+
+    def test_a_stopped_run_keeps_its_session_until_its_code_has_returned(self) -> None:
+        marker = self.mesh.folder / "lingers"
+        first = self.start("linger", str(marker), session="s")
+        wait_until("the step executes", marker.exists)
+        second = self.start("linger", "", session="s", on_busy="interrupt")
+        # Without `busy`, the next run would begin after 2 s.
+        time.sleep(4)
+        self.assertEqual(self.get(f"/v1/runs/{second}")["status"], "pending")
+        marker.unlink()
+        self.wait_run(first, "canceled")
+        self.wait_run(second)
+
+    def test_a_replay_that_would_take_another_order_stalls(self) -> None:
+        marker = self.mesh.folder / "holds"
+        run = self.start("fickle", str(marker))
+        self.wait_parked(run)
+        marker.touch()
+        self.request("POST", f"/v1/runs/{run}/resume", {"input": True})
+        stall = wait_until("the run stalls", lambda: self.get(f"/v1/runs/{run}").get("stalled"))
+        self.assertRegex(stall["reason"], r"has not asked for step \S*early#0")
 
     def test_a_virtual_actor_loses_no_error(self) -> None:
         error = self.request("POST", "/v1/call/echoes/1", "fail", status=502)["error"]

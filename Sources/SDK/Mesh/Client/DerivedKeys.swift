@@ -36,14 +36,24 @@ final class DerivedKeys: Sendable {
     private let failed = Mutex<[String]>([])
     /// The keys that have started runs, by the ids of those runs.
     private let runs = Mutex<[String: Key]>([:])
+    /// For each request, the key under which its run has failed in this try.
+    private let failedRuns = Mutex<[String: Key]>([:])
 
     init(passing failed: [String] = [], origin: @escaping Origin) {
         self.origin = origin
         self.passed = Set(failed)
     }
 
-    /// For the step's `end` frame. Nil if it has derived no key.
-    var failedRequests: [String]? { self.requests.withLock { $0.isEmpty } ? nil : self.failed.withLock { $0 } }
+    /// For the step's `end` frame. Nil if it has neither derived a key nor met a run's failure.
+    var failedRequests: [String]? {
+        let failed = self.failed.withLock { $0 }
+        return failed.isEmpty && self.requests.withLock { $0.isEmpty } ? nil : failed
+    }
+
+    var hasEarlierFailures: Bool { !self.passed.isEmpty }
+
+    /// Whether an earlier try has met the failure of this run.
+    func hasFailedEarlier(run: String) -> Bool { self.passed.contains(Self.mark(ofRun: run)) }
 
     /// Executes a step's body or a turn.
     static func deriving<Value>(from origin: @autoclosure @escaping Origin, _ body: () async throws -> Value)
@@ -58,24 +68,43 @@ final class DerivedKeys: Sendable {
     }
 
     /// The request was refused or has failed, so the step's next try sends it again under another key.
-    func noteFailure(of key: Key) {
-        self.failed.withLock { failed in
-            if failed.count < Self.failedMax { failed.append(String(key.text.prefix(Self.failedKeyLength))) }
-        }
-    }
+    func noteFailure(of key: Key) { self.list(String(key.text.prefix(Self.failedKeyLength))) }
 
     func noteStart(of run: String, with key: Key) {
         self.runs.withLock { if $0.count < Self.requestsMax { $0[run] = key } }
     }
 
-    func noteFailure(ofRun run: String) {
+    func noteRetry(of run: String, as retry: String) {
+        self.runs.withLock { $0[retry] = $0.removeValue(forKey: run) }
+    }
+
+    /// The step's next try sends the same key, and retries `last`, which is the run or one that continues it.
+    func noteFailure(ofRun run: String, in last: String) {
+        self.list(Self.mark(ofRun: last))
+        // The step that waits for a run need not be the one that has started it.
+        guard let key = self.runs.withLock({ $0.removeValue(forKey: run) }) else { return }
+        self.failedRuns.withLock { $0[key.request] = key }
+    }
+
+    /// The step's next try starts it anew.
+    func noteCancel(ofRun run: String) {
         if let key = self.runs.withLock({ $0.removeValue(forKey: run) }) { self.noteFailure(of: key) }
+    }
+
+    private func list(_ entry: String) {
+        self.failed.withLock { if $0.count < Self.failedMax, !$0.contains(entry) { $0.append(entry) } }
+    }
+
+    private static func mark(ofRun run: String) -> String {
+        String(Self.digest([Array("run".utf8), Array(run.utf8)]).prefix(Self.failedKeyLength))
     }
 
     /// The key with the lowest free number among those of this request.
     func take(path: String, delay: String = "", body: [UInt8]) -> Key? {
         guard !self.hasEnded.load(ordering: .relaxed), let origin = self.origin() else { return nil }
         let request = Self.digest([Array(path.utf8), Array(delay.utf8), body])
+        // The function asks again, so the new run replaces the failed one.
+        if let failed = self.failedRuns.withLock({ $0.removeValue(forKey: request) }) { self.noteFailure(of: failed) }
         while let key = self.next(for: request, from: origin) {
             if !self.passed.contains(String(key.text.prefix(Self.failedKeyLength))) { return key }
         }

@@ -99,7 +99,8 @@ public final class NodeClient: Sendable {
         if !files.isEmpty { body["files"] = ExactJSON(encoding: files.map(\.fields)) }
         body["base"] = base.map(ExactJSON.string)
         if onBusy != .queue { body["on_busy"] = .string(onBusy.rawValue) }
-        return self.attach(to: try await self.start(agent.name, body: body, key: key))
+        let id = try await self.start(agent.name, body: body, key: key)
+        return Run(handle: RemoteRun(id: id, cursor: nil, client: self, isRetriedWithStep: key == nil))
     }
 
     /// The body that starts a run. It omits the fields that have their defaults.
@@ -124,7 +125,7 @@ public final class NodeClient: Sendable {
         Run(handle: RemoteRun(id: id, cursor: cursor, client: self))
     }
 
-    /// Returns the id of the run.
+    /// Returns the id of the run. In a step's further try, it is that of the failed run's retry.
     func start(_ agent: String, body: [String: ExactJSON], key: String?) async throws -> String {
         try AgentTable.check(name: agent)
         try TypedTurn.forbid("start a run", instead: "context.start")
@@ -151,7 +152,8 @@ public final class NodeClient: Sendable {
         guard let id = (try? JSON.decode(ExactJSON.self, from: answer.body))?["id"]?.string else {
             throw AgentError(.invalidResponse, "the node's response has no run")
         }
-        return id
+        guard key == nil, let keys = DerivedKeys.current, keys.hasEarlierFailures else { return id }
+        return try await self.lastTry(of: id, by: keys)
     }
 
     // MARK: Requests

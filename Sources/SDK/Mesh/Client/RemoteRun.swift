@@ -10,20 +10,39 @@ struct RemoteRun: RunHandle {
     let client: NodeClient
     /// The events go on with the runs that continue this one.
     var follows = false
+    /// It was started without a key of the caller's, so the next try of a step that has met its failure retries it.
+    var isRetriedWithStep = false
 
+    fileprivate var stepKeys: DerivedKeys? { self.isRetriedWithStep ? DerivedKeys.current : nil }
     fileprivate var path: String { NodeAPI.path(ofRun: self.id) }
 
     func events() -> any EventSource { RemoteEvents(of: self) }
 
+    /// Outside a step it is recorded, so that a replay sees the same end after the run was retried or has expired.
     func output() async throws -> Payload {
-        var run = self
+        try await ClientCalls.once("output", path: self.path, body: nil) { () async throws -> ExactJSON in
+            var id = self.id
+            while true {
+                let outcome = try await self.outcome(ofChainFrom: id)
+                guard case .failure = outcome, let keys = self.stepKeys else { return try outcome.get() }
+                let last = try await self.client.lastTry(of: id, by: keys)
+                guard exchange(&id, with: last) == last else { continue }
+                try await self.client.noteEnd(of: id, in: keys)
+                return try outcome.get()
+            }
+        }
+    }
+
+    /// Waits for the end of the last run that continues this one.
+    private func outcome(ofChainFrom id: String) async throws -> Result<ExactJSON, AgentError> {
+        var run = RemoteRun(id: id, cursor: id == self.id ? self.cursor : nil, client: self.client)
         while true {
             var events = RemoteEvents(of: run)
-            while try await !events.take().isEmpty {}
-            guard let next = events.successor else {
-                if case .failure = events.outcome { DerivedKeys.current?.noteFailure(ofRun: self.id) }
-                return try events.outcome?.get() ?? ExactJSON.null
+            do { while try await !events.take().isEmpty {} } catch {
+                guard let outcome = events.outcome else { throw error }
+                return outcome
             }
+            guard let next = events.successor else { return events.outcome ?? .success(.null) }
             run = RemoteRun(id: next, cursor: nil, client: self.client)
         }
     }
@@ -101,6 +120,9 @@ private struct RemoteEvents: EventSource {
         while true {
             if let outcome = self.outcome {
                 await self.stream.close()
+                if case .failure = outcome, let keys = self.run.stepKeys {
+                    try await self.run.client.noteEnd(of: self.run.id, in: keys)
+                }
                 return try outcome.map { _ in [] }.get()
             }
             guard let received = try await self.stream.next() else {

@@ -153,7 +153,8 @@ public struct MeshWorker: Service {
         var hello: Frame = [
             "type": "hello", "protocol": 1,
             "features": [
-                "order", "workspace", .string(WorkerFrame.retriesFeature), .string(WorkerFrame.keptAnswersFeature),
+                "order", "diagnostics", "workspace", .string(WorkerFrame.retriesFeature),
+                .string(WorkerFrame.keptAnswersFeature),
                 .string(ServedActor.feature),
             ],
             "slots": .integer(self.slots),

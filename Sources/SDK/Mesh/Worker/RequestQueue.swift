@@ -93,10 +93,10 @@ struct RequestQueue {
         }
     }
 
-    mutating func passOver(_ obstacle: Obstacle) {
+    mutating func passOver(_ obstacle: Obstacle, copied: Set<String>) {
         switch obstacle {
-        // The function has left the recorded order, so each further position could take as long.
-        case .missing: self.positions.skip("")
+        // The retry has left the path of the earlier run, so each further copy could take as long.
+        case .missing: for key in copied { self.positions.ask(key) }
         case .unwinding:
             let slow = self.urgent.filter { self.requests[$0]?.key != nil && self.requests[$0]?.done == nil }
             self.overdue.formUnion(slow)

@@ -22,6 +22,8 @@ final class Sequencer: Sendable {
     let open: Set<String>
     /// Those of `ended` that the function need not ask for.
     let optional: Set<String>
+    /// Those that a retry has copied. It may take another path, and never ask for them.
+    private let copied: Set<String>
     private let replaySeconds: Int
     private let send: @Sendable (WorkerFrame) -> Void
     private let state: Mutex<State>
@@ -31,6 +33,7 @@ final class Sequencer: Sendable {
         self.ended = Set(recorded.ended)
         self.open = Set(recorded.open)
         self.optional = Set(recorded.optional)
+        self.copied = Set(recorded.ended.prefix(recorded.copied))
         self.isExact = recorded.exact
         self.replaySeconds = replaySeconds
         self.send = send
@@ -116,12 +119,13 @@ final class Sequencer: Sendable {
 
     private func expire(_ obstacle: RequestQueue.Obstacle) {
         guard self.state.withLock({ $0.obstacle == obstacle && $0.executor != nil }) else { return }
-        if case .missing(let key) = obstacle {
-            let message =
-                "a replay did not ask for step \(key) within \(self.replaySeconds) s, and continued in another order"
-            self.send(.warn(key: key, message: message))
+        // In another order, the function could compute other values than those that its steps have acted on.
+        if case .missing(let key) = obstacle, !self.copied.contains(key) {
+            let reason =
+                "the code has not asked for step \(key) within \(self.replaySeconds) s, which the journal has next"
+            return self.send(.stall(key: key, reason: reason))
         }
-        self.change { $0.passOver(obstacle) }
+        self.change { $0.passOver(obstacle, copied: self.copied) }
     }
 
     private func perform(_ action: RequestQueue.Action) {

@@ -39,6 +39,10 @@ final class WorkerConnection: Sendable {
         var hasEnded = false
     }
 
+    private static let beat = TimeAmount.milliseconds(100)
+    /// A little longer than the node waits, so that it warns of the overlap.
+    private static let lingerMax = Duration.seconds(65)
+
     private let connection: WebSocket
     private let writer: FrameWriter
     private let setup: WorkerSetup
@@ -152,6 +156,9 @@ final class WorkerConnection: Sendable {
             if let term { (entry.work as? WorkerRun)?.state.withLock { $0.grant.term = term } }
             guard header.type == "stop" else { return entry.work.receive(line, type: header.type) }
             entry.work.stop()
+            if case .stop(.canceled)? = try? JSON.decode(NodeFrame.self, from: line), entry.work is WorkerRun {
+                self.sendBusy(for: id)
+            }
             return entry.task.cancel()
         }
         if header.type == "run" {
@@ -184,6 +191,18 @@ final class WorkerConnection: Sendable {
             self.end(AgentError(json: frame["error"] ?? .null), isFinal: frame["retry"] != true)
             self.connection.close()
         default: break
+        }
+    }
+
+    /// While it gets `busy`, the node lets no other run take the place of a canceled one whose code still executes.
+    private func sendBusy(for id: Int) {
+        let deadline = ContinuousClock.now + Self.lingerMax
+        // The code may block the threads of all tasks.
+        self.connection.channel.eventLoop.scheduleRepeatedTask(initialDelay: Self.beat, delay: Self.beat) { beats in
+            guard ContinuousClock.now < deadline, self.state.withLock({ $0.work[id] != nil }) else {
+                return beats.cancel()
+            }
+            try self.writer.send(.busy, id: id)
         }
     }
 
