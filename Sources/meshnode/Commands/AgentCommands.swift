@@ -2,6 +2,7 @@ internal import ArgumentParser
 internal import FoundationEssentials
 internal import Glibc
 internal import MeshAPI
+internal import MeshAgents
 internal import MeshClient
 internal import MeshEngine
 internal import MeshJournal
@@ -117,6 +118,7 @@ struct RunCommand: DataDirectoryCommand {
         var input = try self.checkedInput()
         let contract = try await runs.contract(of: self.call.agent)
         if self.input == nil { input = try input?.string.map(contract.input) ?? self.missingInput(for: contract) }
+        if self.input == nil, let text = input?.string { contract.warnOfJSON(in: text) }
         let body = try self.call.body(input ?? .null, session: self.call.session, files: self.files, delay: self.delay)
         try await self.call.warnOfChannel(through: runs)
         let (started, json) = try await runs.start(self.call.agent, body: body, key: self.idempotencyKey)
@@ -323,6 +325,14 @@ extension AgentContract {
     fileprivate func input(from text: String) -> JSONValue {
         let takesOther = self.inputSchema["type"]?.string.map { $0 != "string" } ?? false
         return (takesOther ? try? JSON.decode(JSONValue.self, from: text.utf8) : nil) ?? .string(text)
+    }
+
+    /// A model reads JSON in a text, but a flow or a function that declares no input finds no members in it.
+    fileprivate func warnOfJSON(in text: String) {
+        guard self.kind != AgentDefinitions.kind, self.inputSchema["type"] != "string",
+            let json = try? JSON.decode(JSONValue.self, from: text.utf8), json.object != nil || json.array != nil
+        else { return }
+        warn(raw: printable("[\(self.name) gets this input as a text; to give it as JSON, use --input]"))
     }
 }
 

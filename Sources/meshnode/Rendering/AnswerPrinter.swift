@@ -38,6 +38,8 @@ struct AnswerPrinter {
         case .inputRequired where isOwn:
             self.endLine()
             self.say("question \(event.data["id"]?.text ?? ""): \(event.data["prompt"]?.text ?? "")")
+        // A retry has kept it, and does not execute it again.
+        case .step where event.data["copied"] == true: break
         case .step where ["question", "timeout", "files"].contains(event.data["kind"]?.string ?? ""): break
         case .reset where isOwn && event.step == self.step: self.confirmed = 0
         case .step where ["model", "body", "answer"].contains(event.data["kind"]?.string ?? ""):
