@@ -85,12 +85,17 @@ extension ChatCall {
 
     /// The limit on the answer's tokens, under any of these names. Only a `kind: Agent` has a model to give it to.
     mutating func readTokenLimit(named names: [String], _ parameters: inout Parameters) throws(MeshError) {
-        guard self.clientObstacle == nil else { return }
         for name in names {
             let limit = try parameters.take(name, as: "a whole number above 0") { json -> Int? in
                 json.integer.flatMap { $0 > 0 ? min($0, Int(Int32.max)) : nil }
             }
-            if let limit { self.client.tokensMax = min(limit, self.client.tokensMax ?? limit) }
+            guard let limit else { continue }
+            if let obstacle = self.clientObstacle {
+                throw MeshError(
+                    .invalidArgument, "'\(name)' cannot be applied: \(obstacle)",
+                    hint: "leave it out, and set max_tokens where \(self.agent.name) calls its models")
+            }
+            self.client.tokensMax = min(limit, self.client.tokensMax ?? limit)
         }
     }
 

@@ -16,7 +16,7 @@ from agent_support import AgentCase
 # isort: split
 import agent_client
 from meshnode import AgentMesh, flow
-from scripted import echo
+from scripted import Status, echo
 
 SDK = Path(__file__).resolve().parents[3] / "cluster/sdk/python"
 
@@ -63,6 +63,17 @@ class Flows(AgentCase):
         command = self.mesh.spawn("run", "race", "go", node=self.node)
         self.node.wait_until("the loser is shown", lambda: "was canceled" in command.text())
         self.assertNotIn("failed", command.text())
+
+    def test_the_command_shows_a_kept_step_once_and_notices_json_in_a_text(self):
+        first, second = self.agent(self.model(echo)), self.agent(self.model([Status(400, "not yet")], echo))
+        inner = flow.agent(first).and_then(flow.agent(second)).definition("inner")
+        outer = flow.agent("inner").retry(2, delay=0.01).definition("outer")
+        self.cli("apply", "-f", "-", input=yaml.safe_dump_all([inner, outer]))
+        notes = self.succeed(self.node.command("run", "outer", '{"order": 7}')).stderr
+        self.assertEqual([notes.count(f"[inner: agent {name}]") for name in (first, second)], [1, 2], notes)
+        self.assertIn("to give it as JSON, use --input", notes)
+        for arguments in ("outer", "--input", '{"order": 7}'), ("outer", "7"), (first, '{"order": 7}'):
+            self.assertNotIn("--input", self.succeed(self.node.command("run", *arguments)).stderr)
 
     def test_a_flow_of_python_agents_streams_every_branch(self):
         async def main():
@@ -175,6 +186,19 @@ class Flows(AgentCase):
                 {skipped: None, always: "re: re: go", otherwise: "re: re: go"},
             )
             self.assertEqual(len(self.get(f"/v1/agents/{agent}/chain")["links"]), 3)
+
+    def test_a_chain_that_is_deeper_than_its_limit_is_refused(self):
+        model = self.model(echo)
+
+        def apply(name, link=None, **fields):
+            chain = {"chain": {"on_complete": [{"agent": link}], **fields}} if link else {}
+            return self.node.command("apply", "-f", "-", input=self.definition(name, model, **chain))
+
+        for name, link in ("leaf", None), ("middle", "leaf"):
+            self.succeed(apply(name, link))
+        self.refuse(apply("top", "middle", max_depth=1), 1, "top -> middle -> leaf is deeper than its max_depth of 1")
+        self.succeed(apply("top", "middle", max_depth=2))
+        self.refuse(apply("leaf", "further"), 1, "top -> middle -> leaf -> further", "max_depth of top")
 
     def test_what_an_astromesh_file_asks_for_in_vain_is_a_warning(self):
         spec = json.loads(self.definition("x", self.model(echo)))["spec"]

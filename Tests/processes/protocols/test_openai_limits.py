@@ -47,6 +47,16 @@ class Limits(ChatCase):
 
             self.assertEqual(self.complete(self.agent(self.model(reply)), max_tokens=128_000), ("re: hi", "stop"))
 
+    def test_a_flow_refuses_a_limit_that_it_cannot_keep(self) -> None:
+        flow = {"apiVersion": "meshnode/v1", "kind": "Flow", "metadata": {"name": "plain"}, "spec": {"flow": []}}
+        self.request("POST", "/v1/definitions", flow)
+        for name in "max_tokens", "max_completion_tokens":
+            with self.assertRaisesRegex(openai.BadRequestError, f"'{name}' cannot be applied: plain is a Flow"):
+                self.complete("plain", **{name: 5})
+        with self.assertRaisesRegex(openai.BadRequestError, "'max_output_tokens' cannot be applied"):
+            self.client.responses.create(model="plain", input="hi", max_output_tokens=20)
+        self.assertEqual(self.complete("plain", max_tokens=None), ("hi", "stop"))
+
     def test_the_answer_ends_before_a_stop_sequence(self) -> None:
         agent = self.agent(self.model(["Ja, grü", "ß E", "N", "D more E"]))
         for stop, text in ("END", "Ja, grüß "), (["more", "üß"], "Ja, gr"), (["EX"], "Ja, grüß END more E"):

@@ -11,7 +11,8 @@ extension AgentDefinitions {
     {
         let known = Dictionary((applied + definitions).map { ($0.name, $0) }) { $1 }
         let prices = PriceCheck(among: known)
-        return definitions.map { Self.ownFaults(of: $0) + prices.faults(of: $0) }
+        let depths = ChainDepthCheck(among: known)
+        return definitions.map { Self.ownFaults(of: $0) + prices.faults(of: $0) + depths.faults(of: $0) }
     }
 
     private static func ownFaults(of definition: ActorDefinition) -> [DocumentError] {

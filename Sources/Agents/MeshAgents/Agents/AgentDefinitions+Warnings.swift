@@ -23,9 +23,6 @@ extension AgentDefinitions {
             var warnings = RAGSpec.warnings(for: definition)
             if kind == self.kind { warnings = Document(json).warnings(decoding: Tolerated<AgentSpec>.self) }
             if flow != nil { warnings = Document(json).warnings(decoding: FlowSpec.self) }
-            if let chain = spec?.chain, self.isDeeper(chain, than: chain.depthMax, among: known) {
-                warnings.append("its chain is deeper than spec.chain.max_depth, and runs to its end all the same")
-            }
             warnings += spec?.referenceWarnings(among: known) ?? flow?.toolWarnings ?? []
             warnings += (json["spec"]?["tools"]?.array ?? []).flatMap(VariableExpansion.warnings)
             if let spec { warnings += PriceCheck.warnings(for: spec) }
@@ -38,16 +35,6 @@ extension AgentDefinitions {
                     "it calls the agent '\($0)', which does not exist; such a call fails until that agent is applied"
                 }
         }
-    }
-
-    private static func isDeeper(_ chain: Chain, than depth: Int, among known: [String: ActorDefinition]) -> Bool {
-        var level = [chain]
-        for _ in 0..<min(depth, AgentLimits.callDepthMax) {
-            level = Set(level.flatMap(\.links).map(\.step.name)).compactMap { name in
-                known[AgentCatalog.key(of: name)].flatMap { AgentSpec($0) }?.chain
-            }
-        }
-        return !level.isEmpty
     }
 }
 
