@@ -31,7 +31,7 @@ async def test_a_run_that_was_always_refused_does_not_go_on(
         return 0
 
     monkeypatch.setattr("meshnode._network._http.backoff", backoff)
-    monkeypatch.setattr("meshnode._network._http.time", clock)
+    monkeypatch.setattr("meshnode._network._deadline.time", clock)
     app = web.Application()
     app.add_routes([web.get("/v1/agents/busy", contract), web.post("/v1/agents/busy/run", refuse)])
     async with Server(app, host="127.0.0.1") as server, AgentMesh(str(server.make_url(""))) as mesh:

@@ -1,4 +1,4 @@
-"""The SDK's own HTTP client, against servers that answer as nodes and proxies may."""
+"""Requests over HTTP, against servers that refuse the WebSocket and answer as nodes and proxies may."""
 
 import asyncio
 import contextlib
@@ -6,9 +6,9 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 
 import pytest
 
-from meshnode import ConnectionFailed, MeshTimeout
+from meshnode import AgentDied, ConnectionFailed, MeshTimeout
 from meshnode._client._runs import Run
-from meshnode._network import _requests
+from meshnode._network import _pool
 from meshnode._network._address import Address
 from meshnode._network._http import Transport
 
@@ -19,13 +19,16 @@ HELLO = OK + b"content-length: 5\r\n\r\nhello"
 
 @contextlib.asynccontextmanager
 async def serving(answer: Answer) -> AsyncIterator[tuple[Transport, list[asyncio.StreamWriter]]]:
-    """A transport to a server that calls `answer` with each request, and the server's connections."""
+    """A transport to a server that calls `answer` with each request, and the connections that carried them."""
     connections: list[asyncio.StreamWriter] = []
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        connections.append(writer)
         with contextlib.suppress(asyncio.IncompleteReadError, OSError), contextlib.closing(writer):
             while head := await reader.readuntil(b"\r\n\r\n"):
+                if head.startswith(b"GET /v1/connect "):
+                    return writer.write(b"HTTP/1.1 404 Not Found\r\nConnection: close\r\n\r\n")
+                if writer not in connections:
+                    connections.append(writer)
                 length = int(head.partition(b"Content-Length: ")[2].partition(b"\r")[0] or 0)
                 await answer(head + await reader.readexactly(length), writer)
 
@@ -49,48 +52,26 @@ def sending(response: bytes, piece: int = 1 << 20, *, closes: bool = False) -> A
     return answer
 
 
-@pytest.mark.parametrize("piece", [1, 7, 1000])
 @pytest.mark.parametrize(
-    ("response", "body", "connections"),
-    [
-        (HELLO, b"hello", 1),
-        (b"HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n" + HELLO, b"hello", 1),
-        (b"HTTP/1.1 204 No Content\r\n\r\n", b"", 1),
-        (
-            OK + b"Transfer-Encoding: chunked\r\n\r\n2;a=b\r\nhe\r\nA\r\nllo\r\nworld\r\n0\r\nSum: 1\r\n\r\n",
-            b"hello\r\nworld",
-            1,
-        ),
-        (OK + b"Connection: close\r\nContent-Length: 5\r\n\r\nhello", b"hello", 2),
-        (b"HTTP/1.0 200 OK\r\nContent-Length: 5\r\n\r\nhello", b"hello", 2),
-        (OK + b"\r\nhello", b"hello", 2),
-    ],
+    "response",
+    [b"", HELLO[:-1], OK + b"Transfer-Encoding: chunked\r\n\r\n2\r\nhe\r\n", b"SSH-2.0-OpenSSH\r\n\r\n"],
 )
-async def test_a_response_is_read_in_any_framing(response: bytes, body: bytes, connections: int, piece: int) -> None:
-    async with serving(sending(response, piece, closes=response == OK + b"\r\nhello")) as (transport, opened):
-        for _ in range(2):
-            assert (await transport.request("POST", "/a", b"1", repeatable=False)).body == body
-        assert len(opened) == connections
-
-
-@pytest.mark.parametrize(
-    ("response", "cause"),
-    [
-        (b"", "disconnected"),
-        (HELLO[:-1], "disconnected"),
-        (OK + b"Transfer-Encoding: chunked\r\n\r\n2\r\nhe\r\n", "disconnected"),
-        (b"SSH-2.0-OpenSSH\r\n\r\n", "begins with 'SSH"),
-        (OK + b"Content-Length: -1\r\n\r\n", "its length is '-1'"),
-        (OK + b"Transfer-Encoding: chunked\r\n\r\n-2\r\nhe\r\n", "has no size"),
-        (OK + b"Transfer-Encoding: chunked\r\n\r\n2\r\nhello\r\n", "longer than its size"),
-        pytest.param(OK + b"a" * 70_000, "longer than 64 KiB", id="endless head"),
-    ],
-)
-async def test_a_broken_response_is_no_result(response: bytes, cause: str) -> None:
+async def test_a_broken_response_is_no_result(response: bytes) -> None:
     async with serving(sending(response, closes=True)) as (transport, opened):
-        with pytest.raises(ConnectionFailed, match=cause):
+        with pytest.raises(ConnectionFailed, match="cannot reach the node"):
             await transport.request("POST", "/a", b"1", repeatable=False)
         assert len(opened) == 1
+
+
+async def test_a_502_of_a_proxy_is_repeated_and_that_of_a_node_is_not() -> None:
+    bodies = [b"<h1>Bad gateway", b'{"error": {"code": "agent_died", "message": "died", "accepted": "yes"}}']
+
+    async def answer(_: bytes, writer: asyncio.StreamWriter) -> None:
+        writer.write(b"HTTP/1.1 502 Bad Gateway\r\nContent-Length: %d\r\n\r\n%b" % (len(bodies[0]), bodies.pop(0)))
+
+    async with serving(answer) as (transport, _):
+        with pytest.raises(AgentDied):
+            await transport.request("GET", "/a")
 
 
 @pytest.mark.parametrize("is_canceled", [False, True])
@@ -140,12 +121,26 @@ async def test_a_line_break_in_a_header_is_refused() -> None:
         assert not opened
 
 
-async def test_an_idle_connection_is_closed(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_requests, "_IDLE_SECONDS", 0.01)
-    async with serving(sending(HELLO)) as (transport, opened):
-        await asyncio.gather(*(transport.request("GET", "/a") for _ in range(3)))
-        await asyncio.wait_for(asyncio.gather(*(each.wait_closed() for each in opened)), 30)
-        assert (await transport.request("GET", "/a")).body == b"hello"
+async def test_connections_stay_below_the_limit_of_files_and_long_waits_starve_nothing(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(_pool, "_open_files_max", lambda: 32)
+    may_end = asyncio.Event()
+
+    async def answer(request: bytes, writer: asyncio.StreamWriter) -> None:
+        if b"/long" in request:
+            await may_end.wait()
+        writer.write(HELLO)
+
+    async with serving(answer) as (transport, opened):
+        long = asyncio.gather(*(transport.request("GET", "/long", waits=True) for _ in range(50)))
+        short = await asyncio.gather(*(transport.request("GET", "/a") for _ in range(100)))
+        with pytest.raises(MeshTimeout) as caught:
+            await transport.request("GET", "/long", waits=True, timeout=0.01)
+        assert caught.value.details["accepted"] == "no"
+        may_end.set()
+        assert [each.body for each in short + await long] == [b"hello"] * 150
+        assert len(opened) <= 28
 
 
 async def test_a_stream_that_a_stopping_node_ends_loses_no_event() -> None:

@@ -51,19 +51,20 @@ class ActorCall(Generic[Reply]):
     def __init__(self, path: str, method: str, args: Mapping[str, Any] | None = None, *, returns: Any = Any) -> None:
         if not isinstance(method, str) or not METHOD_NAME.fullmatch(method):
             raise ValueError(f"the name of a method has up to 64 ASCII letters, digits and '_', unlike {method!r}")
-        if not isinstance(args, Mapping | None):
+        if args is not None and not isinstance(args, dict) and not isinstance(args, Mapping):
             raise TypeError(f"the arguments of {method} are a dict by name, not {args!r:.80}")
         with naming_actor():
             path = check_path(path)
         self.path = path
         """The actor's path."""
         self.method = method
-        body = marking_generated(_json.encode_input(dict(args or {}), f"the call of {method}"), dict(args or {}))
+        given = dict(args or {})
+        body = marking_generated(_json.encode_input(given, f"the call of {method}"), given)
         self.args: dict[str, Any] = _json.decode(body)
         """The arguments by name, as JSON data."""
         self._generated = body if isinstance(body, GeneratedBody) else None
         """The arguments as JSON, if they have generated fields and the method may have an effect."""
-        self._note: Note = note_of(dict(args or {}))
+        self._note: Note = note_of(given)
         self._loss: Loss | None = None
         """What the arguments would lose. A run refuses them only if its journal does not have the call."""
         self._adapter, self._returns = _json.adapter_for(returns), returns
@@ -188,14 +189,15 @@ class InvalidPath(ValueError):
     """A method has named an actor that cannot exist. It is a refusal, since a caller's argument is the usual cause."""
 
 
-@contextlib.contextmanager
-def naming_actor() -> Iterator[None]:
-    try:
-        yield
-    except ValueError as error:
-        if _current_turn.get() is None:
-            raise
-        raise InvalidPath(str(error)) from None
+class naming_actor:
+    """Surrounds the making of a path. Each call passes through here, and a class costs less than a generator."""
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, _: object, error: BaseException | None, __: object) -> None:
+        if isinstance(error, ValueError) and _current_turn.get() is not None:
+            raise InvalidPath(str(error)) from None
 
 
 def refuse_in_method() -> None:

@@ -18,6 +18,7 @@ from ._model import RESERVED, VERSION, StateModel
 
 HOOKS = ("on_receive", "on_timer", "on_reply", "on_failure", "on_started", "on_stopped", "on_restart")
 _RESERVED = ("at", "me", "state", "ctx")
+_UNESCAPED = re.compile("[A-Za-z0-9_.~-]+")
 
 
 class ActorClass:
@@ -64,13 +65,13 @@ class ActorClass:
             declared = f'class {name}(Actor, path="/things/{{id}}")'
             raise TypeError(f"{name} has no path; register it with @mesh.actor(PATH), or declare it as `{declared}`")
         placeholders = _placeholders(self.pattern)
+        if not named and len(values) == len(placeholders):
+            return check_path(_template(self.pattern).format(*map(_segment, placeholders, values)))
         if len(values) > len(placeholders) or set(named) != set(placeholders[len(values) :]):
             given = ", ".join([*map(repr, values), *(f"{key}={value!r}" for key, value in named.items())])
             expected = f"{name}.at({', '.join(placeholders)})"
             raise TypeError(f"{name}.at({given:.200}) does not fit the path {self.pattern}; write {expected}")
-        pairs = (*zip(placeholders, values, strict=False), *named.items())
-        texts = {f"{{{key}}}": _segment(key, value) for key, value in pairs}
-        return check_path("/".join(texts.get(part, part) for part in self.pattern.split("/")))
+        return self.path_of((*values, *(named[key] for key in placeholders[len(values) :])), {})
 
 
 class ActorRef:
@@ -111,7 +112,16 @@ def _placeholders(pattern: str) -> Sequence[str]:
     return re.findall(r"(?<=/)\{([^/]*)\}(?=/|$)", pattern)
 
 
+@functools.cache
+def _template(pattern: str) -> str:
+    """For `str.format`, with the placeholders' values in their order."""
+    holes = {f"{{{key}}}" for key in _placeholders(pattern)}
+    return "/".join("{}" if part in holes else re.sub("([{}])", r"\1\1", part) for part in pattern.split("/"))
+
+
 def _segment(placeholder: str, value: Any) -> str:
+    if type(value) is int or (type(value) is str and _UNESCAPED.fullmatch(value)):
+        return str(value)
     value = value.value if isinstance(value, enum.Enum) else value
     if isinstance(value, bool) or not isinstance(value, str | int | uuid.UUID):
         raise TypeError(f"{{{placeholder}}} of a path is a string, an integer or a UUID, not {value!r:.80}")

@@ -4,19 +4,17 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import itertools
 import os
 import time
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
-from typing import Any, Literal, TypeVar, overload
-from urllib.parse import quote
+from typing import Any, Literal
 
-from .. import _tracing
-from .._actors._calls import ActorCall, refuse_in_method, take_message
+from .._actors._calls import refuse_in_method
 from .._derived_keys import has_failed_earlier, key_for, marking_generated, on_failure
-from .._errors import Conflict, InvalidInput, InvalidOutput, InvocationMismatch, MeshError, MeshTimeout
+from .._errors import Conflict, InvalidInput, InvocationMismatch, MeshError, MeshTimeout
 from .._network._address import find_nodes
-from .._network._http import Deadline, GaveUp, Response, ServerEvent, Transport, segment
+from .._network._deadline import Deadline, GaveUp
+from .._network._http import Response, ServerEvent, Transport, segment
 from .._recording import current_recorder, is_recording, recorded
 from .._values import _json
 from .._values._contract import AgentContract, CatalogEntry
@@ -27,24 +25,21 @@ from .._values._parts import fingerprint
 from .._values._targets import Target, agent_name, input_type, output_type
 from .._values._usage import Budget, OnBusy, run_options, start_options
 from .._waiting import wait_for
+from ._delivery import Delivery, check_delivery, delivery_headers, is_key_taken
 from ._documents import Documents
 from ._input_errors import with_input_errors
 from ._key_prefixes import KeyPrefixes
+from ._messages import Messages
 from ._runs import EXACT, Question, Run, chunks_of, completed, outcome
 from ._schedules import Schedules
 from ._sessions import Sessions
 
-T = TypeVar("T")
-Delivery = Literal["durable", "ephemeral"]
 Request = tuple[str, bytes]
 """A route and a body."""
 _CONTRACT_SECONDS = 10
-_CONSUMED_KEYS_MAX = 100
-# Sending such a message again would bring back an actor that an operator has just erased.
-_ERASED = "was deleted before it had processed the message"
 
 
-class Client(Schedules, Sessions, Documents):
+class Client(Messages, Schedules, Sessions, Documents):
     """The calling half of `AgentMesh`."""
 
     def __init__(
@@ -103,7 +98,7 @@ class Client(Schedules, Sessions, Documents):
                 headers = self._run_headers(name, session, delivery, key)
                 try:
                     options = {"headers": headers | EXACT, "timeout": timeout, "repeatable": delivery == "durable"}
-                    response = await self._post_either((path, body), (path, plain), **options)
+                    response = await self._post_either((path, body), (path, plain), **options, waits=True)
                 except MeshError as error:
                     _attribute(error, agent_name(name), headers)
                     raise
@@ -271,66 +266,6 @@ class Client(Schedules, Sessions, Documents):
         await self._ready()
         return list((await self._transport.get("/v1/workers"))["workers"])
 
-    @overload
-    async def ask(
-        self,
-        path: ActorCall[T],
-        *,
-        timeout: float = 30,
-        delivery: Delivery = "durable",
-        idempotency_key: str | None = None,
-    ) -> T: ...
-    @overload
-    async def ask(
-        self,
-        path: str,
-        message: Any = None,
-        timeout: float = 30,
-        *,
-        delivery: Delivery = "durable",
-        idempotency_key: str | None = None,
-        returns: Any = None,
-    ) -> Any: ...
-    async def ask(
-        self,
-        path: str | ActorCall[Any],
-        message: Any = None,
-        timeout: float = 30,
-        *,
-        delivery: Delivery = "durable",
-        idempotency_key: str | None = None,
-        returns: Any = None,
-    ) -> Any:
-        """Sends a call or a message to an actor, and returns its reply.
-
-            balance = await mesh.ask(Account.at("ann").credit(5))
-            count = await mesh.ask("/carts/ann", "tea")
-
-        A method's refusal is raised as a `MeshError` with its own code, and a fault that has used all its attempts as
-        `HandlerError`.
-        """
-        is_typed = returns is None
-        reply = await self._post_message("call", path, message, timeout, delivery, idempotency_key, is_typed=is_typed)
-        if isinstance(path, ActorCall) and returns is None:
-            return path._reply(reply)
-        return _json.convert(reply, _json.adapter_for(returns or Any), f"the reply of {path}", InvalidOutput)
-
-    async def tell(
-        self,
-        path: str | ActorCall[Any],
-        message: Any = None,
-        *,
-        delay: Seconds | None = None,
-        delivery: Delivery = "durable",
-        idempotency_key: str | None = None,
-    ) -> str:
-        """Sends a call or a message to an actor, and returns the message's id once it is durable.
-
-        await mesh.tell(Account.at("ann").credit(5), delay=60)
-        """
-        delay_ms = "" if delay is None else str(milliseconds(delay))
-        return str((await self._post_message("send", path, message, 30, delivery, idempotency_key, delay_ms))["id"])
-
     async def _prepare(
         self,
         agent: Target,
@@ -408,7 +343,7 @@ class Client(Schedules, Sessions, Documents):
         try:
             return await self._transport.request("POST", *exact, **options)
         except Conflict as error:
-            if exact == plain or not _is_key_taken(error):
+            if exact == plain or not is_key_taken(error):
                 raise
         return await self._transport.request("POST", *plain, **options)
 
@@ -421,11 +356,14 @@ class Client(Schedules, Sessions, Documents):
                         yield event
                 return
             except Conflict as error:
-                if request == plain or not _is_key_taken(error):
+                if request == plain or not is_key_taken(error):
                     raise
 
     def _run_headers(self, agent: Target, session: str | None, delivery: Delivery, key: str | None) -> dict[str, str]:
-        return _headers(delivery, key, self._key_prefixes.of(agent_name(agent), session))
+        check_delivery(delivery, key)
+        if delivery == "durable" and not key:
+            key = self._key_prefixes.of(agent_name(agent), session) + os.urandom(16).hex()
+        return delivery_headers(delivery, key)
 
     def _note_key_prefix(self, agent: Target, response: Response) -> None:
         self._key_prefixes.note(agent_name(agent), response.headers)
@@ -445,82 +383,6 @@ class Client(Schedules, Sessions, Documents):
         contract = await self.contract(name)
         contract.check_verb(verb)
         return contract
-
-    async def _post_message(
-        self,
-        verb: str,
-        path: str | ActorCall[Any],
-        message: Any,
-        timeout: float,
-        delivery: Delivery,
-        given: str | None,
-        delay: str = "",
-        is_typed: bool = False,
-    ) -> Any:
-        name, query, noted = "ask" if verb == "call" else "tell", "", {}
-        is_effect = verb != "call" or not (isinstance(path, ActorCall) and path._is_readonly)
-        generated = None
-        if not isinstance(path, str):
-            call = take_message(path, message, f"mesh.{name}")
-            noted, generated = call._body(is_reply_typed=is_typed), call._generated
-            path, message, query = call.path, call.args, f"?method={call.method}"
-        refuse_in_method()
-        _check_delivery(delivery, given)  # Reports a mistake also without a node.
-        if not path.startswith("/"):
-            raise ValueError(f"the path of an actor starts with '/'; {path!r} does not")
-        await self._ready()
-        route = f"/v1/{verb}{quote(path, safe='/%')}{query}"
-        body = generated or marking_generated(_json.encode_input(message, f"the message to {path}"), message)
-        exact = (route.removesuffix(query), _json.encode(noted)) if "exact" in noted else (route, body)
-
-        async def send() -> Any:
-            began, left = time.monotonic(), timeout
-            for consumed in itertools.count():
-                with key_for(given, route, body, delay=delay, durable=is_effect and delivery == "durable") as key:
-                    headers = _headers(delivery, key) | ({"Meshnode-Delay-Ms": delay} if delay else {})
-                    if verb == "call":
-                        headers["Meshnode-Deadline-Ms"] = str(max(1, milliseconds(left)))
-                    try:
-                        return await self._send_message(exact, (route, body), headers, left)
-                    except Conflict as error:
-                        # An earlier execution has sent this message, and it has ended without an effect.
-                        is_consumed = key != given and error._accepted == "yes" and _ERASED not in error.message
-                        left = timeout - (time.monotonic() - began)
-                        if not is_consumed or error._is_refusal or left <= 0 or consumed == _CONSUMED_KEYS_MAX:
-                            raise
-
-        return await recorded(name, route, body, send, is_effect=is_effect)
-
-    async def _send_message(self, exact: Request, plain: Request, headers: dict[str, str], timeout: float) -> Any:
-        key = headers.get("Idempotency-Key")
-        try:
-            response = await self._post_either(
-                exact, plain, headers=headers, timeout=timeout, repeatable=key is not None
-            )
-        except GaveUp as error:
-            if key is not None:
-                error.details["idempotency_key"] = key
-                error.hint = f"repeat the request with idempotency_key='{key}', so that it has its effect only once"
-            raise
-        return response.body if response.headers.get("Content-Type") == "application/octet-stream" else response.json()
-
-
-def _check_delivery(delivery: Delivery, idempotency_key: str | None) -> None:
-    if not isinstance(idempotency_key, str | None):
-        raise TypeError(f"idempotency_key is a str, not {type(idempotency_key).__name__}")
-    if delivery != "durable" and (delivery != "ephemeral" or idempotency_key is not None):
-        raise ValueError("delivery is 'durable', or 'ephemeral' without an idempotency key")
-
-
-def _is_key_taken(error: Conflict) -> bool:
-    return error._accepted != "yes" and "idempotency key" in error.message.lower()
-
-
-def _headers(delivery: Delivery, idempotency_key: str | None, prefix: str = "") -> dict[str, str]:
-    _check_delivery(delivery, idempotency_key)
-    if delivery == "durable":
-        return {"Idempotency-Key": idempotency_key or prefix + os.urandom(16).hex(), **_tracing.headers()}
-    return {"Meshnode-Delivery": "ephemeral", **_tracing.headers()}
 
 
 def _attribute(error: MeshError, agent: str, headers: dict[str, str], *, goes_on: bool = True) -> None:

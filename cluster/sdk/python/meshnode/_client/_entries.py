@@ -37,7 +37,8 @@ class Space:
         self._mesh, self._name = mesh, name
 
     async def get(self, key: str) -> KVEntry[bytes]:
-        response = await self._mesh._transport.request("GET", self._path(key), timeout=_SECONDS[self._name])
+        path, is_file = self._path(key), self._name == "artifacts"
+        response = await self._mesh._transport.request("GET", path, timeout=_SECONDS[self._name], is_file=is_file)
         return KVEntry(key, response.body, int(response.headers["Meshnode-Revision"]))
 
     async def put(self, key: str, value: bytes, revision: int | None = None) -> int:

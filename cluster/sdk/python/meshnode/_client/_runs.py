@@ -13,7 +13,8 @@ from pydantic import BaseModel, ConfigDict, Field
 
 from .._derived_keys import has_failed_earlier, key_for, marking_generated
 from .._errors import ChunkSequenceError, Conflict, InputRequired, InvalidOutput, NotFound, RunCanceled, from_wire
-from .._network._http import Deadline, ServerEvent, Transport, segment
+from .._network._deadline import Deadline
+from .._network._http import ServerEvent, Transport, segment
 from .._recording import is_recording, recorded
 from .._threads import invoke
 from .._values import _json

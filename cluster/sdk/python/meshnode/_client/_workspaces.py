@@ -100,7 +100,8 @@ class StoredFiles:
     async def read(self, path: str, *, timeout: float | None = 300) -> bytes:
         """One file's content. Raises `NotFound` if there is no such path."""
         query = {**self._scope, "path": path}
-        return (await self._transport.request("GET", f"{self._route}/file", query=query, timeout=timeout)).body
+        route = f"{self._route}/file"
+        return (await self._transport.request("GET", route, query=query, timeout=timeout, is_file=True)).body
 
     async def _check_put(self, query: Mapping[str, str | None]) -> None:
         # A refusal in the middle of an upload may reach the client only as a closed connection.

@@ -18,7 +18,7 @@ import aiohttp
 from .._processes import private_sockets
 from .._values import _json
 from .._waiting import wait_for
-from ._http import NETWORK_ERRORS
+from ._exchange import NETWORK_ERRORS
 
 Frame = dict[str, Any]
 _BATCH_BYTES = 256 << 10
@@ -91,7 +91,7 @@ class Connection:
             elif message.type is aiohttp.WSMsgType.TEXT:
                 for line in message.data.split("\n"):
                     if line:
-                        yield _decode(line)
+                        yield decode_frame(line)
 
     async def stays_silent(self, since: int, seconds: int) -> bool:
         """Whether `messages` stays at `since`. Time in which a handler blocks the loop counts as one second at most."""
@@ -129,7 +129,7 @@ class Connection:
             self._is_flushed.set()
 
 
-def _decode(line: str) -> Any:
+def decode_frame(line: str) -> Any:
     """An actor's message or state may be JSON that pydantic refuses, which must not end the connection.
 
     That is JSON with more than 200 levels, half of a surrogate pair, or a number too long for `int`.

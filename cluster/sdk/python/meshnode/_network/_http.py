@@ -1,79 +1,46 @@
-"""HTTP, server-sent events and WebSockets to a list of nodes, with failover."""
+"""Requests and server-sent events to a list of nodes, with failover. They use a WebSocket, or else HTTP."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
 import io
+import math
 import os
 import random
 import ssl
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping
-from typing import Any, NamedTuple
+from typing import Any
 from urllib.parse import quote, urlencode
 
 import aiohttp
 from yarl import URL
 
-from .._errors import ConnectionFailed, MeshError, MeshTimeout, from_actor, from_wire
+from .._errors import ConnectionFailed, MeshError
 from .._recording import recorded
-from .._values import _json
 from .._waiting import wait_for
 from ._address import Address
+from ._channel import STREAM_SILENCE_SECONDS
+from ._deadline import Deadline
+from ._events import EventParser
+from ._events import ServerEvent as ServerEvent
+from ._exchange import CONNECT_ERRORS, CONNECT_SECONDS, Request, Unanswered
+from ._exchange import NETWORK_ERRORS as NETWORK_ERRORS
+from ._exchange import Response as Response
 from ._pool import Pool
-from ._requests import CONNECT_SECONDS, NotConnected
-from ._requests import Response as Response
+from ._statuses import Busy, failure
 
 MESSAGE_BYTES_MAX = 40 << 20
-NETWORK_ERRORS = (aiohttp.ClientError, OSError, asyncio.TimeoutError)
 _LARGE_BYTES = 1 << 20
-# A node sends a comment after 15 s of silence.
-_SILENCE_SECONDS = 45
+_SHORT_SECONDS = 30
+_LOOKUP_SECONDS = 0.02
 _UNREACHABLE_HINT = "start a node with `meshnode dev`, or set MESHNODE_NODE or MESHNODE_DATA"
 
 
 def segment(text: str) -> str:
     """Text as one segment of a path."""
     return quote(text, safe="")
-
-
-class ServerEvent(NamedTuple):
-    name: str
-    id: str | None
-    data: Any
-
-
-class GaveUp(MeshTimeout):
-    """The client stopped waiting, as opposed to a run that exceeded its own timeout."""
-
-    _had_errors = False
-
-
-class Deadline:
-    def __init__(self, seconds: float | None, what: str) -> None:
-        self._seconds, self._what = seconds, what
-        self._end = None if seconds is None else time.monotonic() + seconds
-        self.cause: BaseException | None = None
-        """Why the last attempt failed."""
-        self.was_refused: bool | None = None
-        """Whether no attempt can have been accepted. None until one has ended."""
-
-    def note_attempt(self, *, was_refused: bool) -> None:
-        self.was_refused = was_refused and self.was_refused is not False
-
-    def remaining(self) -> float | None:
-        """Seconds left; raises `MeshTimeout` if there are none."""
-        if self._end is None:
-            return None
-        if (left := self._end - time.monotonic()) > 0:
-            return left
-        cause = f"; last error: {self.cause}" if self.cause else ""
-        error = GaveUp(f"{self._what} did not finish within {self._seconds:g} s{cause}")
-        error._had_errors, error.timeout = bool(self.cause), self._seconds or 0.0
-        if self.was_refused:
-            error.details["accepted"] = "no"
-        raise error from None
 
 
 class Transport:
@@ -85,6 +52,7 @@ class Transport:
         self._pools: dict[tuple[int, asyncio.AbstractEventLoop], Pool] = {}
         """By process id and loop. Those of a parent process are kept unused: closing them would break the parent's."""
         self.has_connected = False
+        self._looked_up_at = -math.inf
 
     async def close(self) -> None:
         """Closes the connections of this loop. Those of another loop end with it."""
@@ -109,7 +77,10 @@ class Transport:
     def avoid(self, node: Address) -> None:
         """Moves on to the next node. The list is looked up again, since a dev mesh may have started meanwhile."""
         if self.nodes[0] == node:
-            nodes = self.find()
+            nodes = self._nodes
+            # All requests of a broken connection get here at once.
+            if time.monotonic() - self._looked_up_at > _LOOKUP_SECONDS:
+                nodes, self._looked_up_at = self.find(), time.monotonic()
             after = nodes.index(node) + 1 if node in nodes else 0
             self._nodes = nodes[after:] + nodes[:after]
 
@@ -123,24 +94,42 @@ class Transport:
         headers: Mapping[str, str] | None = None,
         timeout: float | None = 30,
         repeatable: bool = True,
+        waits: bool = False,
+        is_file: bool = False,
     ) -> Response:
         """A successful response, or a `MeshError`. `path` is already percent-encoded, and `body` is JSON by default.
 
-        A request that is not `repeatable` is sent again only if it cannot have been accepted.
+        `Request` explains `repeatable` and `waits`, which a long timeout implies. A file comes over HTTP.
         """
-        deadline, failures = Deadline(timeout, f"{method} {path}"), 0
-        began = time.monotonic()
-        while True:
-            if failures and headers and "Idempotency-Key" in headers:
-                # The store refuses a repeat that is older than its memory of writes.
-                age = min(int((time.monotonic() - began) * 1000) + 1, 3_600_000)
-                headers = {**headers, "Meshnode-Age-Ms": str(age)}
-            node, left = self.nodes[0], deadline.remaining()
-            try:
-                return await self._exchange(node, method, _with_query(path, query), body, headers, left)
-            except (_Retry, *NETWORK_ERRORS) as error:
-                failures += 1
-                await self._recover(node, error, failures, deadline, repeatable)
+        waits = waits or timeout is None or timeout > _SHORT_SECONDS
+        request = Request(method, _with_query(path, query), body, headers or {}, repeatable, waits)
+        request.needs_http |= is_file
+        return await self.send(request, timeout)
+
+    async def send(self, request: Request, timeout: float | None) -> Response:
+        """Like `request`."""
+        deadline = Deadline(timeout, f"{request.method} {request.path.partition('?')[0]}")
+        pool = self._pools.get((os.getpid(), asyncio.get_running_loop())) or await self._pool()
+        request.slots = pool.slots if request.takes_slot else None
+        began, failures, is_answered = time.monotonic(), 0, False
+        try:
+            while True:
+                node = self.nodes[0]
+                try:
+                    if (response := await self._exchange(pool, node, request, deadline.remaining())) is None:
+                        continue
+                    if response.status < 400:
+                        is_answered = True
+                        return response
+                    error = failure(node, response.status, response.body)
+                    is_answered = _is_definite(error, deadline)
+                    raise error
+                except (Busy, *NETWORK_ERRORS) as setback:
+                    failures, request.repeated_since = failures + 1, began
+                    await self._recover(node, setback, failures, deadline, request.repeatable)
+        finally:
+            if request.slot is not None:
+                pool.slots.finish(request.slot, is_answered)
 
     async def change(self, name: str, method: str, path: str, body: bytes | None = None, **options: Any) -> Any:
         """The JSON of the response to a request that changes something. No replay of a run sends it again."""
@@ -158,18 +147,19 @@ class Transport:
         self, path: str, query: Mapping[str, Any], timeout: float | None, upload: AsyncIterator[bytes] | None = None
     ) -> AsyncIterator[aiohttp.ClientResponse]:
         """A GET, or the PUT of a tar archive, without keeping a body in memory. Only a GET is sent again."""
-        method, headers = ("GET", None) if upload is None else ("PUT", {"Content-Type": "application/x-tar"})
+        method, headers = ("GET", {}) if upload is None else ("PUT", {"Content-Type": "application/x-tar"})
         deadline, failures = Deadline(timeout, f"{method} {path}"), 0
         while True:
             node = self.nodes[0]
             limits = aiohttp.ClientTimeout(deadline.remaining(), sock_connect=CONNECT_SECONDS, ceil_threshold=1e9)
             try:
                 response = await self._send(node, method, _with_query(path, query), upload, headers, limits)
+                await _check(node, response)
                 break
-            except (_Retry, *NETWORK_ERRORS) as error:
+            except (Busy, *NETWORK_ERRORS) as error:
                 if upload is not None:
                     deadline.remaining()
-                    raise (error.error if isinstance(error, _Retry) else unreachable(node, error)) from None
+                    raise (error.error if isinstance(error, Busy) else unreachable(node, error)) from None
                 failures += 1
                 await self._recover(node, error, failures, deadline, repeatable=True)
         try:
@@ -203,20 +193,12 @@ class Transport:
             if after is not None and resume_at is not None:
                 path, body, headers = resume_at(), None, None
             sent = {**(headers or {}), "Accept": "text/event-stream", **({"Last-Event-ID": after} if after else {})}
-            limits = aiohttp.ClientTimeout(
-                deadline.remaining(), sock_connect=CONNECT_SECONDS, sock_read=_SILENCE_SECONDS, ceil_threshold=1e9
-            )
+            request = Request("GET" if body is None else "POST", _with_query(path, query), body, sent, repeatable, True)
             try:
-                method = "GET" if body is None else "POST"
-                async with await self._send(node, method, _with_query(path, query), body, sent, limits) as response:
-                    buffer = bytearray()
-                    async for data in response.content.iter_any():
-                        buffer += data
-                        if (end := buffer.rfind(b"\n\n", max(0, len(buffer) - len(data) - 1))) < 0:
-                            continue
-                        blocks = bytes(buffer[:end]).split(b"\n\n")
-                        del buffer[: end + 2]
-                        for event in filter(None, map(_parse_event, blocks)):
+                async with contextlib.aclosing(self._stream(node, request, deadline)) as pieces:
+                    parser = EventParser()
+                    async for data in pieces:
+                        for event in parser.feed(data):
                             after, failures, deadline.cause = event.id or after, 0, None
                             deadline.was_refused = False
                             yield event
@@ -227,7 +209,7 @@ class Transport:
                     if is_complete := await has_ended(deadline.remaining()):
                         continue
                 raise ConnectionResetError("the event stream ended early")
-            except (_Retry, *NETWORK_ERRORS) as error:
+            except (Busy, *NETWORK_ERRORS) as error:
                 failures += 1
                 await self._recover(node, error, failures, deadline, repeatable)
 
@@ -250,27 +232,55 @@ class Transport:
         except NETWORK_ERRORS:
             return None
 
-    async def _exchange(
-        self,
-        node: Address,
-        method: str,
-        path: str,
-        body: bytes | None,
-        headers: Mapping[str, str] | None,
-        timeout: float | None,
-    ) -> Response:
-        """One attempt. aiohttp takes a large body, and a request that a proxy has redirected."""
-        if body is None or len(body) <= _LARGE_BYTES:
-            requests = (await self._pool()).requests(node)
-            answer = await requests.send(method, path, _with_type(headers, body), body or b"", timeout)
-            self.has_connected = True
-            if answer.status >= 400:
-                raise _failure(node, answer.status, answer.body)
-            if answer.status < 300 or "Location" not in answer.headers:
-                return answer
-        limits = aiohttp.ClientTimeout(timeout, sock_connect=CONNECT_SECONDS, ceil_threshold=1e9)
-        async with await self._send(node, method, path, body, headers, limits) as response:
-            return Response(response.status, response.headers, await response.read())
+    def _note_connection(self) -> None:
+        self.has_connected = True
+
+    async def _exchange(self, pool: Pool, node: Address, request: Request, timeout: float | None) -> Response | None:
+        """One attempt. It returns None if it has sent nothing, and must take another way to the same node."""
+        if request.needs_http or (channel := pool.channel(node, self._note_connection)) is None:
+            async with self._over_http(node, request, timeout) as response:
+                return Response(response.status, response.headers, await response.read())
+        exchange = channel.begin(request, timeout)
+        try:
+            await exchange.changed
+        except BaseException:
+            channel.end(exchange)
+            raise
+        if exchange.error is not None:
+            raise exchange.error
+        return exchange.response
+
+    async def _stream(self, node: Address, request: Request, deadline: Deadline) -> AsyncGenerator[bytes]:
+        """One attempt, which yields the body of a successful response."""
+        pool = await self._pool()
+        while not request.needs_http and (channel := pool.channel(node, self._note_connection)):
+            exchange = channel.begin(request, deadline.remaining(), is_stream=True)
+            try:
+                await exchange.changed
+                if (head := exchange.response) is not None and head.status < 400:
+                    yield head.body
+                    while data := await channel.read(exchange):
+                        yield data
+                    return
+                if error := exchange.error or (head and failure(node, head.status, head.body)):
+                    raise error
+            finally:
+                channel.end(exchange)
+        async with self._over_http(node, request, deadline.remaining(), STREAM_SILENCE_SECONDS) as response:
+            await _check(node, response)
+            async for data in response.content.iter_any():
+                yield data
+
+    @contextlib.asynccontextmanager
+    async def _over_http(
+        self, node: Address, request: Request, timeout: float | None, silence: float | None = None
+    ) -> AsyncIterator[aiohttp.ClientResponse]:
+        async with (await self._pool()).http_place(request, timeout) as end:
+            left = None if timeout is None else max(end - time.monotonic(), 0.001)
+            limits = aiohttp.ClientTimeout(left, sock_connect=CONNECT_SECONDS, sock_read=silence, ceil_threshold=1e9)
+            headers = request.headers_at_start(end)
+            async with await self._send(node, request.method, request.path, request.body, headers, limits) as response:
+                yield response
 
     async def _send(
         self,
@@ -278,32 +288,31 @@ class Transport:
         method: str,
         path: str,
         body: bytes | AsyncIterator[bytes] | None,
-        headers: Mapping[str, str] | None,
+        headers: Mapping[str, str],
         limits: aiohttp.ClientTimeout,
     ) -> aiohttp.ClientResponse:
         # aiohttp writes a file in pieces, so that a large body does not hold up the loop.
         data = io.BytesIO(body) if isinstance(body, bytes) and len(body) > _LARGE_BYTES else body
         session = await self._session(node)
-        response = await session.request(
-            method, URL(node.url + path, encoded=True), data=data, headers=_with_type(headers, body), timeout=limits
-        )
+        headers = headers if body is None else {"Content-Type": "application/json", **headers}
+        url = URL(node.url + path, encoded=True)
+        response = await session.request(method, url, data=data, headers=headers, timeout=limits)
         self.has_connected = True
-        if response.status < 400:
-            return response
-        async with response:
-            raise _failure(node, response.status, await response.read())
+        return response
 
     async def _recover(
         self, node: Address, error: BaseException, failures: int, deadline: Deadline, repeatable: bool
     ) -> None:
         """Waits before the next attempt, or raises if there must be none."""
-        was_sent = not isinstance(error, aiohttp.ClientConnectorError | NotConnected)
-        deadline.note_attempt(was_refused=error.was_refused if isinstance(error, _Retry) else not was_sent)
+        was_sent, is_silence = not isinstance(error, CONNECT_ERRORS), False
+        if isinstance(error, Unanswered):
+            was_sent, is_silence, error = error.was_sent, error.is_silence, error.reason
+        deadline.note_attempt(was_refused=error.was_refused if isinstance(error, Busy) else not was_sent)
         # A frozen node uses up the deadline, and must not get the next request too.
         self.avoid(node)
         left = deadline.remaining()
         rounds = failures // len(self.nodes)
-        if isinstance(error, _Retry):
+        if isinstance(error, Busy):
             if not repeatable and (rounds or not error.was_refused):
                 raise error.error from None
             deadline.cause = error.error
@@ -313,7 +322,7 @@ class Transport:
             if not deadline.was_refused or deadline.cause is None or isinstance(deadline.cause, ConnectionFailed):
                 deadline.cause = failed
             # A mesh that was never reached is more likely misconfigured than restarting.
-            if (was_sent and not repeatable) or (rounds and not (repeatable and self.has_connected)):
+            if (was_sent and not repeatable) or (rounds and not is_silence and not (repeatable and self.has_connected)):
                 raise failed from None
         if rounds:
             await asyncio.sleep(min(backoff(rounds), left or 60))
@@ -353,47 +362,20 @@ def unreachable(node: Address, error: BaseException) -> ConnectionFailed:
 _jitter = random.Random()
 
 
-class _Retry(Exception):
-    def __init__(self, error: MeshError, was_refused: bool) -> None:
-        self.error, self.was_refused = error, was_refused
-
-
 def _with_query(path: str, query: Mapping[str, Any] | None) -> str:
     if query and (given := {name: value for name, value in query.items() if value is not None}):
         return f"{path}?{urlencode(given, doseq=True, quote_via=quote)}"
     return path
 
 
-def _with_type(headers: Mapping[str, str] | None, body: object) -> Mapping[str, str]:
-    return (headers or {}) if body is None else {"Content-Type": "application/json", **(headers or {})}
+async def _check(node: Address, response: aiohttp.ClientResponse) -> None:
+    if response.status >= 400:
+        async with response:
+            raise failure(node, response.status, await response.read())
 
 
-def _failure(node: Address, status: int, content: bytes) -> Exception:
-    try:
-        problem = dict(_json.decode(content)["error"])
-    except (ValueError, KeyError, TypeError):
-        problem = {"code": "mesh_error", "message": f"{node} answered {status}: {content[:200]!r}"}
-    accepted = problem.get("accepted")
-    is_busy = status == 429 and accepted != "yes" and problem.get("code") != "budget_exceeded"
-    if status in (503, 504) or is_busy:
-        return _Retry(from_wire(problem), was_refused=accepted == "no")
-    if status == 422 and accepted == "yes":
-        error = from_actor(problem)
-        error._is_refusal = True
-    else:
-        error = from_wire(problem)
-    error._accepted, error._has_failed = accepted, accepted == "yes" and status in (422, 429, 502)
-    return error
-
-
-def _parse_event(block: bytes) -> ServerEvent | None:
-    name, cursor, data = "message", None, []
-    for line in block.split(b"\n"):
-        field, _, value = line.partition(b":")
-        if field == b"data":
-            data.append(value)
-        elif field == b"event":
-            name = value.strip().decode()
-        elif field == b"id":
-            cursor = value.strip().decode()
-    return ServerEvent(name, cursor, _json.decode(b"\n".join(data))) if data else None
+def _is_definite(error: Exception, deadline: Deadline) -> bool:
+    """Whether the error is the outcome of the request, or no attempt at it can have been accepted."""
+    if not isinstance(error, MeshError):
+        return False
+    return error._has_failed or (error._accepted == "no" and deadline.was_refused is not False)

@@ -2,32 +2,75 @@
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
+import contextvars
 import sys
+import time
 import weakref
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping
 
 import aiohttp
 
 from .. import _patches
 from .._errors import ConnectionFailed
+from .._notices import warn_once
 from ._address import Address, tls_context
-from ._requests import Requests
+from ._channel import Channel
+from ._exchange import CONNECT_SECONDS, Exchange, Request, Unanswered
+from ._slots import Slots
+from ._window import OpenExchanges
+
+if sys.platform != "win32":
+    import resource
+
+_SHORT_REQUESTS_MAX = 512
+_FILES_MAX = 32_768
 
 
 class Pool:
     def __init__(self) -> None:
+        self.slots = Slots()
+        self._loop = asyncio.get_running_loop()
         self._sessions: dict[Address, aiohttp.ClientSession] = {}
-        self._requests: dict[Address, Requests] = {}
-        self._disowned: list[Requests] = []
+        self._channels: dict[Address, Channel] = {}
+        self._running: dict[asyncio.Task[None], Channel] = {}
+        """Also the channels that take no more requests."""
+        files = _open_files_max()
+        self._long_requests_max = files * 5 // 8
+        self._http = OpenExchanges(min(files // 4, _SHORT_REQUESTS_MAX), self._long_requests_max, _admit, _expire)
         self.lifetime = self._live()
         """`asyncio.run` closes open generators before it closes its loop, which is the last chance to disconnect."""
         _pools.add(self)
+        weakref.finalize(self, _disown_if_stopped, self._loop, self._sessions)
 
-    def requests(self, node: Address) -> Requests:
-        if (requests := self._requests.get(node)) is None:
-            _check_platform(node)
-            requests = self._requests[node] = Requests(node)
-        return requests
+    def channel(self, node: Address, on_open: Callable[[], None]) -> Channel | None:
+        """None if the node has lately refused the upgrade."""
+        if (channel := self._channels.get(node)) is not None:
+            if channel.is_usable:
+                return channel
+            if time.monotonic() < channel.refused_until:
+                return None
+        # The connection outlives the caller, so it must not belong to the caller's run.
+        return contextvars.Context().run(self._connect, node, on_open)
+
+    @contextlib.asynccontextmanager
+    async def http_place(self, request: Request, timeout: float | None) -> AsyncIterator[float]:
+        """Waits until an HTTP request may take a connection, and yields the moment at which it times out."""
+        self._http.add(exchange := Exchange(request, timeout))
+        try:
+            if request.waits and not exchange.changed.done():
+                warn_once(
+                    f"{self._long_requests_max} streams and calls of agents are open over HTTP, so further ones wait; "
+                    "raise the limit of open files, or let the WebSocket /v1/connect through to the node"
+                )
+            await exchange.changed
+            if exchange.error is not None:
+                raise exchange.error
+            yield exchange.end
+        finally:
+            if not self._loop.is_closed():
+                self._http.remove(exchange)
 
     def session(self, node: Address) -> aiohttp.ClientSession:
         if (session := self._sessions.get(node)) is None:
@@ -41,23 +84,24 @@ class Pool:
                 connector=connector,
                 headers=node.headers,
                 cookie_jar=aiohttp.DummyCookieJar(),
-                timeout=aiohttp.ClientTimeout(total=None),
+                timeout=aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_SECONDS, ceil_threshold=1e9),
             )
         return session
 
-    def disown(self) -> None:
-        """In a forked process: keeps the parent's connections from being closed or reported as leaks."""
-        self._disowned += self._requests.values()
-        self._requests.clear()
-        for session in self._sessions.values():
-            if session.connector is not None:
-                session.connector._closed = True
-
     async def close(self) -> None:
-        while self._requests:
-            await self._requests.popitem()[1].close()
+        self._channels.clear()
+        if self._running and not self._loop.is_closed():
+            for channel in self._running.values():
+                channel.close()
+            await asyncio.wait(list(self._running))
         while self._sessions:
             await self._sessions.popitem()[1].close()
+
+    def _connect(self, node: Address, on_open: Callable[[], None]) -> Channel:
+        channel = Channel(self.session(node), f"{node.url}/v1/connect", on_open, self._channels.get(node))
+        self._channels[node] = self._running[channel.task] = channel
+        channel.task.add_done_callback(self._running.pop)
+        return channel
 
     async def _live(self) -> AsyncGenerator[None]:
         try:
@@ -66,18 +110,50 @@ class Pool:
             await self.close()
 
 
+def _admit(exchange: Exchange) -> None:
+    exchange.wake()
+
+
+def _expire(exchange: Exchange) -> None:
+    """Once it has its place, aiohttp keeps its deadline."""
+    if not exchange.changed.done():
+        exchange.error = Unanswered(asyncio.TimeoutError(), was_sent=False)
+        exchange.wake()
+
+
+def _open_files_max() -> int:
+    if sys.platform == "win32":
+        return _FILES_MAX
+    limit = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
+    return _FILES_MAX if limit == resource.RLIM_INFINITY else min(limit, _FILES_MAX)
+
+
 def _check_platform(node: Address) -> None:
     if node.socket and sys.platform == "win32":
         hint = "give the node's URL, or set MESHNODE_NODE to http://HOST:PORT"
         raise ConnectionFailed(f"Python on Windows cannot use the Unix socket {node}", hint=hint)
 
 
+def _disown(sessions: Mapping[Address, aiohttp.ClientSession]) -> None:
+    """Keeps their connections from being closed or reported as leaks."""
+    for session in sessions.values():
+        if session.connector is not None:
+            session.connector._closed = True
+
+
+def _disown_if_stopped(loop: asyncio.AbstractEventLoop, sessions: Mapping[Address, aiohttp.ClientSession]) -> None:
+    """For a client that was never closed. A loop that still runs closes the sessions through `lifetime`."""
+    if not loop.is_running():
+        _disown(sessions)
+
+
 _pools: weakref.WeakSet[Pool] = weakref.WeakSet()
 
 
 def _disown_pools() -> None:
+    """In a forked process, the connections are the parent's."""
     for pool in _pools:
-        pool.disown()
+        _disown(pool._sessions)
 
 
 _patches.at_fork(after_in_child=_disown_pools)

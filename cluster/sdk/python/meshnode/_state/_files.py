@@ -425,7 +425,7 @@ class Files(Tree):
 
         async def get() -> Response:
             try:
-                return await transport.request("GET", route, query=query, timeout=120)
+                return await transport.request("GET", route, query=query, timeout=120, is_file=True)
             finally:
                 await transport.close()
 

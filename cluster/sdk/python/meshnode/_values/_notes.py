@@ -125,6 +125,8 @@ def join_reply(value: Any, data: Any, note: Note) -> Any:
 
 def split_reply(data: Any) -> tuple[Any, Any]:
     """The JSON and the note that `join_reply` has joined."""
+    if type(data) in SCALARS:
+        return data, None
     if isinstance(data, list) and len(data) == 3 and data[0] == _IN_REPLY:
         return data[2], data[1]
     for json in data, *(parts_of(data) or {}).values():

@@ -37,6 +37,8 @@ def outline_of(adapter: TypeAdapter[Any]) -> Outline:
 
 def is_plain(annotation: Any) -> bool:
     """Whether it describes only JSON data, which reads back as it is."""
+    if annotation is Any or (type(annotation) is type and annotation in SCALARS):
+        return True
     origin, arguments = typing.get_origin(annotation) or annotation, typing.get_args(annotation)
     if origin is dict and arguments:
         return arguments[0] is str and is_plain(arguments[1])
