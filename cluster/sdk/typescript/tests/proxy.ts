@@ -9,11 +9,12 @@ export type Fault =
   | number
   | { status: number; body: string; headers?: Record<string, string> };
 
-/** Stands in front of a node, and spoils requests as `faults` says. Later requests pass. */
+/** Stands in front of a node, and spoils requests as `faults` says. Later requests pass. It refuses WebSockets. */
 export async function startProxy(target: string, faults: Fault[] = []) {
   const requests: IncomingMessage[] = [];
   let open = 0;
   const server = createServer(async (request, response) => {
+    if (request.url === "/v1/connect") return response.writeHead(404).end();
     const fault = faults[requests.push(request) - 1] ?? "none";
     const connection = new AbortController();
     open++;

@@ -23,6 +23,11 @@ declare const process: {
   cwd(): string;
   exit(code?: number): never;
   geteuid?(): number;
+  getBuiltinModule(name: "node:buffer"): typeof import("node:buffer");
+  getBuiltinModule(name: "node:crypto"): typeof import("node:crypto");
+  getBuiltinModule(name: "node:net"): typeof import("node:net");
+  getBuiltinModule(name: "node:timers"): typeof import("node:timers");
+  getBuiltinModule(name: "node:tls"): typeof import("node:tls");
   getBuiltinModule(name: "node:fs"): typeof import("node:fs");
   getBuiltinModule(name: "node:http" | "node:https"): typeof import("node:http");
   getBuiltinModule(name: "node:stream"): {
@@ -247,6 +252,7 @@ declare module "node:net" {
     on(event: "error", listener: (error: Error & { code?: string }) => void): this;
     setKeepAlive(isOn: boolean, delayMs: number): this;
     setNoDelay(): this;
+    unref(): this;
     write(data: Uint8Array | string): boolean;
   }
   export function connect(options: object): Socket;
@@ -268,6 +274,13 @@ declare module "node:util" {
 }
 
 declare module "node:timers" {
+  interface Timer {
+    unref(): this;
+  }
+  export function setTimeout(action: () => void, ms: number): Timer;
+  export function clearTimeout(timer: Timer): void;
+  export function setInterval(action: () => void, ms: number): Timer;
+  export function clearInterval(timer: Timer): void;
   export function setImmediate(action: () => void): object;
   export function clearImmediate(immediate: object | undefined): void;
 }

@@ -8,6 +8,7 @@ import { checkOptions, duration } from "../worker/options.ts";
 import { parse } from "../worker/schema.ts";
 import { Deadline, type WaitOptions } from "./deadline.ts";
 import { derivedKey, idempotencyKey, recorded, refuseInTurn } from "./keys.ts";
+import { keyOf, type Slot } from "./slots.ts";
 import { type Transport, withQuery } from "./transport.ts";
 
 export interface MessageOptions extends WaitOptions {
@@ -68,31 +69,41 @@ async function post(transport: Transport, verb: "call" | "send", call: Call, opt
   const send = async () => {
     for (let consumed = 0; ; consumed++) {
       const derived = isEffect && options.idempotencyKey === undefined ? derivedKey(path, call.json, delay) : undefined;
-      const key = derived?.key ?? idempotencyKey(options.idempotencyKey);
-      const headers = { "Idempotency-Key": key, ...(delay && { "Meshnode-Delay-Ms": delay }) };
-      if (verb === "call") {
-        // Each try of the request tells the node the time that is left then.
-        const get = () => `${Math.min(Math.max(Math.ceil(deadline.leftMs), 1), DEADLINE_MS_MAX)}`;
-        Object.defineProperty(headers, "Meshnode-Deadline-Ms", { get, enumerable: true });
-      }
+      const given = options.idempotencyKey === undefined ? derived?.key : idempotencyKey(options.idempotencyKey);
+      let [slot, isAnswered] = [undefined as Slot | undefined, false];
+      const lateHeaders = () => {
+        if (given === undefined) slot ??= transport.slots.take();
+        const headers: Record<string, string> = { "Idempotency-Key": given ?? keyOf(slot as Slot) };
+        if (delay) headers["Meshnode-Delay-Ms"] = delay;
+        if (verb === "call") {
+          headers["Meshnode-Deadline-Ms"] = `${Math.min(Math.max(Math.ceil(deadline.leftMs), 1), DEADLINE_MS_MAX)}`;
+        }
+        return headers;
+      };
+      const onRefusal = () => {
+        isAnswered = deadline.wasRefused !== false; // Otherwise an earlier attempt may still arrive.
+        derived?.giveBack();
+      };
+      const onFailure = () => {
+        isAnswered = true;
+        derived?.noteFailure();
+      };
       let isConsumed = false;
       const onConflict = (message: string) => {
         isConsumed = !message.includes(ERASED);
       };
       try {
-        const request = {
-          path,
-          body: call.json,
-          headers,
-          waits: verb === "call",
-          onRefusal: derived?.giveBack,
-          onFailure: derived?.noteFailure,
-          onConflict,
-        };
-        return await transport.json({ method: "POST", ...request }, deadline);
+        const request = { path, body: call.json, actor: call.path, waits: verb === "call", lateHeaders };
+        const reply = await transport.json({ method: "POST", ...request, onRefusal, onFailure, onConflict }, deadline);
+        isAnswered = true;
+        return reply;
       } catch (error) {
         // An earlier execution of the step has sent this message, and it has ended without an effect.
-        if (!(derived && isConsumed && consumed < CONSUMED_KEYS_MAX)) throw withKey(error, key);
+        if (derived && isConsumed && consumed < CONSUMED_KEYS_MAX) continue;
+        // A call that never had room has no slot, and any new key repeats it safely.
+        throw withKey(error, slot ? keyOf(slot) : idempotencyKey(given));
+      } finally {
+        if (slot) transport.slots.finish(slot, isAnswered);
       }
     }
   };

@@ -9,6 +9,7 @@ import { encode } from "../values.ts";
 import { checkOptions } from "../worker/options.ts";
 import { ask, type MessageOptions, type TellOptions, tell, watch } from "./actors.ts";
 import { Base, pathOfBases } from "./base.ts";
+import { base64Of } from "./bytes.ts";
 import { Deadline, type WaitOptions } from "./deadline.ts";
 import { currentRecorder, currentStep, derivedKey, idempotencyKey, recorded, refuseInTurn } from "./keys.ts";
 import { KVStore } from "./kv.ts";
@@ -20,9 +21,9 @@ import {
   outcome,
   pathOf,
   Run,
-  settleTries,
   type Streamed,
   type StreamOptions,
+  settleTries,
 } from "./run.ts";
 import { Session } from "./session.ts";
 import { Store } from "./store.ts";
@@ -385,7 +386,7 @@ export class Client {
     const prefix = this.#prefixes.of(path, options.session);
     const derived = options.idempotencyKey === undefined ? derivedKey(path, body) : undefined;
     const headers = { "Idempotency-Key": derived?.key ?? idempotencyKey(options.idempotencyKey, prefix) };
-    const onHeaders = (answer: Headers) => this.#prefixes.note(path, answer);
+    const onHeaders = (answer: Pick<Headers, "get">) => this.#prefixes.note(path, answer);
     return {
       method: "POST",
       path,
@@ -414,13 +415,8 @@ async function encodeFiles(given: Iterable<Blob>): Promise<object[]> {
   }
   return Promise.all(
     files.map(async (file) => {
-      const bytes = new Uint8Array(await file.arrayBuffer());
-      // A multiple of three bytes needs no padding.
-      const [pieces, size] = [[] as string[], 3 << 12];
-      for (let start = 0; start < bytes.length; start += size) {
-        pieces.push(btoa(String.fromCharCode(...bytes.subarray(start, start + size))));
-      }
-      return { name: (file as File).name, media_type: file.type || undefined, data: pieces.join("") };
+      const data = base64Of(new Uint8Array(await file.arrayBuffer()));
+      return { name: (file as File).name, media_type: file.type || undefined, data };
     }),
   );
 }

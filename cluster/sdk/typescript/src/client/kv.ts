@@ -2,9 +2,10 @@
 
 import { MeshError, sdkError } from "../errors.ts";
 import { checkOptions } from "../worker/options.ts";
+import { contentOf } from "./bytes.ts";
 import { Deadline, type WaitOptions } from "./deadline.ts";
 import { idempotencyKey, recorded } from "./keys.ts";
-import { bytesOf, contentOf, hasWildcard, type Row, type Store, textOf } from "./store.ts";
+import { bytesOf, hasWildcard, type Row, type Store, textOf } from "./store.ts";
 import { segment } from "./transport.ts";
 
 export interface KVEntry {

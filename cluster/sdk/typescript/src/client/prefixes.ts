@@ -5,7 +5,7 @@ const LENGTH_MAX = 96;
 export class KeyPrefixes {
   readonly #latest = new Map<string, { plain: string; ofSessions: string | null }>();
 
-  note(agent: string, headers: Headers): void {
+  note(agent: string, headers: Pick<Headers, "get">): void {
     const plain = headers.get("Meshnode-Key-Prefix") ?? "";
     this.#latest.set(agent, { plain, ofSessions: headers.get("Meshnode-Session-Key-Prefix") });
   }

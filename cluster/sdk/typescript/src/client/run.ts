@@ -105,7 +105,7 @@ export class Run<Output = unknown, Chunk = unknown> {
   /** A file of the run's input or of a tool's result, by its position in the run's `files`. */
   async file(index: number, options: WaitOptions = {}): Promise<Blob> {
     const path = `${this.#path}/files/${segment(String(index), "a file's position")}`;
-    return this.#transport.request({ path, waits: true }, this.#deadline(options, [], 300_000), (file) => file.blob());
+    return this.#transport.download(path, this.#deadline(options, [], 300_000), (file) => file.blob());
   }
 
   /** A handle to the run's workspace as it is now, or as it was after a step. It makes no request. */

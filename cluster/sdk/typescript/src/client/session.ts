@@ -27,15 +27,15 @@ export class Session {
 
   /** The session with all its messages. */
   async get(options: WaitOptions = {}): Promise<SessionInfo> {
-    return this.read(options, () => {});
+    return this.read(options);
   }
 
-  /** @internal */
-  async read(options: WaitOptions, onHeaders: (headers: Headers) => void): Promise<SessionInfo> {
+  /** @internal `onHeaders` also gets the `Date`, which frames lack. */
+  async read(options: WaitOptions, onHeaders?: (headers: Pick<Headers, "get">) => void): Promise<SessionInfo> {
     const deadline = this.#deadline(options);
     let [messages, after]: [SessionInfo["messages"], string | undefined] = [[], undefined];
     while (true) {
-      const request: Request = { path: this.#route("", { after }), onHeaders };
+      const request: Request = { path: this.#route("", { after }), ...(onHeaders && { onHeaders, needsHttp: true }) };
       const { next, ...page } = await this.#transport.json<SessionInfo & { next: string | null }>(request, deadline);
       messages = messages.concat(page.messages);
       if (next === null) return { ...page, messages };

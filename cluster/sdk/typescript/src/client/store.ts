@@ -60,11 +60,6 @@ export function bytesOf(value: unknown, what: string): Uint8Array {
   return new TextEncoder().encode(typeof value === "string" ? value : json);
 }
 
-export function contentOf({ text, base64 }: Row): Uint8Array | undefined {
-  if (text !== undefined) return new TextEncoder().encode(text);
-  return base64 === undefined ? undefined : Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0));
-}
-
 export const textOf = (bytes: Uint8Array): string =>
   new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
 

@@ -3,9 +3,10 @@
 import { fromWire, sdkError, type WireError } from "../errors.ts";
 import { decode } from "../values.ts";
 import { checkOptions, duration } from "../worker/options.ts";
+import { contentOf } from "./bytes.ts";
 import type { WaitOptions } from "./deadline.ts";
 import { idempotencyKey } from "./keys.ts";
-import { bytesOf, contentOf, hasWildcard, type Row, type Store, textOf } from "./store.ts";
+import { bytesOf, hasWildcard, type Row, type Store, textOf } from "./store.ts";
 import { segment } from "./transport.ts";
 
 export interface PublishOptions extends WaitOptions {

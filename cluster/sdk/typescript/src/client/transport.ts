@@ -1,11 +1,14 @@
-// HTTP and server-sent events to a list of nodes, with failover.
+// Requests and server-sent events to a list of nodes, with failover.
 
 import { fromActor, fromWire, MeshError, sdkError } from "../errors.ts";
 import { connectionHint, findNodes, NO_NODE_HINT, type NodeAddress, type NodeOptions } from "../nodes.ts";
 import { decode } from "../values.ts";
+import { Attempt, type Outgoing, type Reply, Unanswered } from "./attempt.ts";
+import { Carrier } from "./carrier.ts";
 import type { Deadline } from "./deadline.ts";
-import { fetchFrom, isStream } from "./fetch.ts";
+import { isStream } from "./fetch.ts";
 import { recorded } from "./keys.ts";
+import { Slots } from "./slots.ts";
 import type { RenewedToken } from "./token.ts";
 import type { RunEvent } from "./types.ts";
 
@@ -16,14 +19,20 @@ export interface Request {
   /** JSON, or bytes. A stream can be read only once, so its request is never sent again. */
   body?: string | Uint8Array | AsyncIterable<Uint8Array>;
   headers?: Record<string, string>;
+  /** Gives further headers for each attempt, once it has room. */
+  lateHeaders?: () => Record<string, string>;
+  /** The path of the actor that gets the message. */
+  actor?: string;
   /** It is sent again only if it cannot have taken effect. */
   once?: boolean;
-  /** The node answers only when a run has ended. */
+  /** The node answers only when a run or a turn has ended. */
   waits?: boolean;
+  /** It is for a file, or for a header that only HTTP has. */
+  needsHttp?: boolean;
   /** Whether a stream that keeps ending without an event has none left. */
   isExhausted?: () => Promise<boolean>;
   /** Gets the headers of a successful response. */
-  onHeaders?: (headers: Headers) => void;
+  onHeaders?: (headers: Reply["headers"]) => void;
   /** Is called if the request fails because a node has not accepted it, for another reason than a timeout. */
   onRefusal?: (() => void) | undefined;
   /** Is called if the request was accepted, and an actor has refused it or its turn or its run has failed. */
@@ -32,10 +41,10 @@ export interface Request {
   onConflict?: (message: string) => void;
 }
 
-/** A node sends a comment after 15 s of silence. */
+/** Over HTTP, a node sends a comment after 15 s of silence. */
 const STREAM_SILENCE_MS = 45_000;
 const ANSWER_MS = 10_000;
-const UPLOAD_BYTES_PER_MS = 20;
+const LOOKUP_MS = 20;
 const NOT_CONNECTED =
   /ECONNREFUSED|ENOENT|ENOTFOUND|EAI_AGAIN|E(HOST|NET)UNREACH|CONNECT_TIMEOUT|Connection ?refused|certificate|before secure TLS/i;
 const BROWSER_HINT = "check the URL, and that the node was started with --cors-origin and this page's origin";
@@ -57,11 +66,13 @@ class Setback extends Error {
 
 /** Stays with a node until it fails. */
 export class Transport {
+  readonly slots = new Slots();
+  readonly #carrier = new Carrier();
   readonly #options: NodeOptions;
   readonly #token: RenewedToken | undefined;
   /** The preferred node first. */
   #nodes: NodeAddress[];
-  #hasConnected = false;
+  #lookedUpAt = -Infinity;
 
   constructor(options: NodeOptions, token?: RenewedToken) {
     this.#options = options;
@@ -69,14 +80,22 @@ export class Transport {
     this.#nodes = findNodes(options);
   }
 
-  async json<T>(request: Request, deadline: Deadline): Promise<T> {
-    const text = await this.request(request, deadline, (response) => response.text());
-    try {
-      return decode(text) as T;
-    } catch {
-      const message = `${this.#nodes[0]?.url} did not answer with JSON: ${text.slice(0, 200)}`;
-      throw sdkError("mesh_error", message, { hint: "check that this is the URL of a node" });
-    }
+  json<T>(request: Request, deadline: Deadline): Promise<T> {
+    return this.request(request, deadline, async (reply) => {
+      if (reply.value !== undefined) return reply.value as T;
+      const text = await reply.text();
+      try {
+        return decode(text) as T;
+      } catch {
+        const message = `${this.#nodes[0]?.url} did not answer with JSON: ${text.slice(0, 200)}`;
+        throw sdkError("mesh_error", message, { hint: "check that this is the URL of a node" });
+      }
+    });
+  }
+
+  /** Like `request`, for a file. */
+  download<T>(path: string, deadline: Deadline, read: (response: Response) => Promise<T>): Promise<T> {
+    return this.request({ path, waits: true, needsHttp: true }, deadline, (reply) => read(reply as Response));
   }
 
   /** Like `json`, for a request that changes something. No replay of a run sends it again. */
@@ -90,21 +109,23 @@ export class Transport {
   }
 
   /** What `read` makes of a successful response. */
-  async request<T>(request: Request, deadline: Deadline, read: (response: Response) => Promise<T>): Promise<T> {
+  async request<T>(request: Request, deadline: Deadline, read: (reply: Reply) => Promise<T>): Promise<T> {
     for (let failures = 1; ; failures++) {
-      const [node, connection] = [this.#preferred(), new AbortController()];
+      const [node, attempt] = [this.#preferred(), new Attempt()];
       // A frozen node keeps its connections open. The limit grows, so that a slow answer arrives in the end.
       const limit = request.once ? Infinity : (request.waits ? STREAM_SILENCE_MS : ANSWER_MS) * failures;
       try {
-        const response = await this.#send(node, request, deadline, connection, limit);
-        return await deadline.watch(read(response), limit, () => connection.abort());
+        const response = await this.#send(node, request, deadline, attempt, limit);
+        if (response.value !== undefined) return await read(response);
+        return await deadline.watch(read(response), attempt.limit(limit), attempt.abort);
       } catch (error) {
-        const setback = setbackOf(error, node, connection);
+        const setback = setbackOf(error, node, attempt);
         await this.#recover(node, setback, failures, deadline, request.once);
         if (isStream(request.body)) throw setback.error;
       } finally {
         // The node may have refused an upload that is still being sent.
-        if (isStream(request.body)) connection.abort();
+        if (isStream(request.body)) attempt.abort();
+        attempt.leave();
       }
     }
   }
@@ -120,17 +141,23 @@ export class Transport {
     resumed?: () => string,
   ): AsyncGenerator<RunEvent> {
     for (let failures = 1; ; failures++) {
-      const [node, connection] = [this.#preferred(), new AbortController()];
+      const [node, attempt] = [this.#preferred(), new Attempt()];
       const next: Request = after && resumed ? { path: resumed() } : request;
       const headers = { ...next.headers, Accept: "text/event-stream", ...(after && { "Last-Event-ID": after }) };
       try {
-        const response = await this.#send(node, { ...next, headers }, deadline, connection, STREAM_SILENCE_MS);
+        const response = await this.#send(
+          node,
+          { ...next, headers, waits: true },
+          deadline,
+          attempt,
+          STREAM_SILENCE_MS,
+        );
         if (!response.body || !response.headers.get("Content-Type")?.startsWith("text/event-stream")) {
           throw sdkError("mesh_error", `${node?.url} did not answer with events`, { hint: "check the URL" });
         }
         const [reader, parser] = [response.body.getReader(), new EventParser()];
         while (true) {
-          const { value } = await deadline.watch(reader.read(), STREAM_SILENCE_MS, () => connection.abort());
+          const { value } = await deadline.watch(reader.read(), attempt.limit(STREAM_SILENCE_MS), attempt.abort);
           if (!value && failures > 2 && (await request.isExhausted?.())) return;
           if (!value) throw new Error("the event stream ended early");
           for (const event of parser.feed(value)) {
@@ -140,9 +167,9 @@ export class Transport {
           }
         }
       } catch (error) {
-        await this.#recover(node, setbackOf(error, node, connection), failures, deadline);
+        await this.#recover(node, setbackOf(error, node, attempt), failures, deadline);
       } finally {
-        connection.abort();
+        attempt.abort();
       }
     }
   }
@@ -156,40 +183,35 @@ export class Transport {
     node: NodeAddress | undefined,
     request: Request,
     deadline: Deadline,
-    connection: AbortController,
+    attempt: Attempt,
     limitMs: number,
     isRenewed = false,
-  ): Promise<Response> {
-    const { method, path, body, headers: own, onHeaders } = request;
+  ): Promise<Reply> {
     deadline.check();
     if (!node) {
       const error = sdkError("connection_failed", "no node is running here", { hint: NO_NODE_HINT });
       throw new Setback(error, "unreachable", true);
     }
-    const headers = { ...own };
     const renewed = this.#token?.current();
-    const token = renewed ? await deadline.within(renewed) : node.token;
-    if (token) headers.Authorization = `Bearer ${token}`;
-    if (node.namespace) headers["Meshnode-Namespace"] = node.namespace;
-    if (body !== undefined)
-      headers["Content-Type"] = `application/${typeof body === "string" ? "json" : "octet-stream"}`;
-    const interrupt = () => connection.abort();
-    const sent = fetchFrom(node, path, { method, body, headers, signal: connection.signal });
-    const size = isStream(body) ? Infinity : (body?.length ?? 0);
-    const response = await deadline.watch(sent, limitMs + size / UPLOAD_BYTES_PER_MS, interrupt);
-    this.#hasConnected = true;
-    if (response.ok) {
-      onHeaders?.(response.headers);
+    const address = renewed ? { ...node, token: await deadline.within(renewed) } : node;
+    const outgoing = outgoingOf(request);
+    const headUnits = Object.values(request.headers ?? {}).join("").length + request.path.length;
+    const response =
+      (!request.needsHttp && (await this.#carrier.overSocket(address, outgoing, headUnits, deadline, attempt))) ||
+      (await this.#carrier.overHttp(address, outgoing, limitMs, deadline, attempt));
+    const { status } = response;
+    if (status >= 200 && status < 300) {
+      request.onHeaders?.(response.headers);
       return response;
     }
-    const { status } = response;
     const problem = problemIn(
-      await deadline.watch(response.text(), ANSWER_MS, interrupt),
+      await deadline.watch(response.text(), attempt.limit(ANSWER_MS), attempt.abort),
       `${node.url} answered ${status}`,
     );
+    attempt.leave();
     if (status === 401 && renewed) {
       this.#token?.discard(renewed);
-      if (!isRenewed && !isStream(body)) return this.#send(node, request, deadline, connection, limitMs, true);
+      if (!isRenewed && !isStream(request.body)) return this.#send(node, request, deadline, attempt, limitMs, true);
     }
     if ([422, 429, 502].includes(status) && problem.accepted === "yes") request.onFailure?.();
     if (status === 422 && problem.accepted === "yes") throw fromActor(problem);
@@ -206,8 +228,10 @@ export class Transport {
     const { error, kind, wasRefused } = setback;
     deadline.wasRefused = wasRefused && deadline.wasRefused !== false;
     if (node === this.#nodes[0] && !deadline.isAborted) {
-      // The list is looked up again, since a local node may have started meanwhile.
-      const nodes = findNodes(this.#options);
+      // A local node may have started meanwhile. All requests of a broken connection get here at once.
+      const isStale = performance.now() - this.#lookedUpAt > LOOKUP_MS;
+      const nodes = isStale ? findNodes(this.#options) : this.#nodes;
+      if (isStale) this.#lookedUpAt = performance.now();
       const after = nodes.findIndex(({ url }) => url === node?.url) + 1;
       this.#nodes = [...nodes.slice(after), ...nodes.slice(0, after)];
     }
@@ -220,21 +244,36 @@ export class Transport {
     if (once && (rounds > 0 || !wasRefused)) throw error;
     // A mesh that was never reached is more likely misconfigured than restarting. It gets a few more tries if
     // the request may have arrived.
-    if (kind === "unreachable" && rounds > (deadline.wasRefused ? 0 : 3) && !this.#hasConnected) throw error;
+    if (kind === "unreachable" && rounds > (deadline.wasRefused ? 0 : 3) && !this.#carrier.hasConnected) throw error;
     if (kind !== "silent" && rounds > 0)
       await deadline.sleep(Math.min(50 * 2 ** rounds, 2000) * (0.5 + Math.random() / 2));
   }
 }
 
+function outgoingOf({ method, path, body, headers, lateHeaders, actor, waits, once }: Request): Outgoing {
+  const type = body !== undefined && `application/${typeof body === "string" ? "json" : "octet-stream"}`;
+  return {
+    method: method ?? "GET",
+    path,
+    body,
+    headers: () => ({ ...headers, ...lateHeaders?.(), ...(type && { "Content-Type": type }) }),
+    actor,
+    waits: waits === true && !actor,
+    once: once === true,
+  };
+}
+
 /** Rethrows an error that another request would not cure. */
-function setbackOf(error: unknown, node: NodeAddress | undefined, connection: AbortController): Setback {
+function setbackOf(error: unknown, node: NodeAddress | undefined, attempt: Attempt): Setback {
   if (error instanceof Setback) return error;
   if (error instanceof MeshError) throw error;
   const inner = ((error as Error | undefined)?.cause ?? error ?? {}) as { code?: string; message?: string };
   const reason = inner.message || inner.code;
   const hint = typeof process === "undefined" ? BROWSER_HINT : connectionHint(`${reason}`);
   const failed = sdkError("connection_failed", `cannot reach the node at ${node?.url}: ${reason}`, { hint });
-  const kind = connection.signal.aborted ? "silent" : "unreachable";
+  if (error instanceof Unanswered)
+    return new Setback(failed, error.isSilence ? "silent" : "unreachable", !error.wasSent);
+  const kind = attempt.isAborted ? "silent" : "unreachable";
   return new Setback(failed, kind, NOT_CONNECTED.test(`${inner.code} ${reason}`));
 }
 

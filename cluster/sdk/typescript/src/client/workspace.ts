@@ -1,8 +1,8 @@
-import { recorded } from "./keys.ts";
 import { isPlainObject } from "../values.ts";
 import { checkOptions, text } from "../worker/options.ts";
 import { Deadline, type WaitOptions } from "./deadline.ts";
 import { isStream } from "./fetch.ts";
+import { recorded } from "./keys.ts";
 import { type Member, writeArchive } from "./tar.ts";
 import { type Transport, withQuery } from "./transport.ts";
 import type { FileChange, IgnoredChanges, PutResult, WorkspaceEntry } from "./types.ts";
@@ -91,15 +91,15 @@ export class Workspace {
 
   /** The bytes of one file. It follows no link. */
   async read(path: string, options: WaitOptions = {}): Promise<Blob> {
-    const request = { path: this.#route("/file", { path: text(path, "a file's path") }), waits: true };
-    return this.#transport.request(request, deadlineOf(options, "", READ_MS), (file) => file.blob());
+    const route = this.#route("/file", { path: text(path, "a file's path") });
+    return this.#transport.download(route, deadlineOf(options, "", READ_MS), (file) => file.blob());
   }
 
   /** A tar archive of the files. `timeoutMs` applies until the stream begins, and `signal` also ends the stream. */
   async archive(options: PathOptions = {}): Promise<ReadableStream<Uint8Array>> {
     const deadline = deadlineOf(options, " path", READ_MS);
-    const request = { path: this.#route("/archive", { path: options.path }), waits: true };
-    const body = await this.#transport.request(request, deadline, async (done) => done.body ?? new Blob().stream());
+    const route = this.#route("/archive", { path: options.path });
+    const body = await this.#transport.download(route, deadline, async (done) => done.body ?? new Blob().stream());
     return body.pipeThrough(new TransformStream(), { signal: options.signal });
   }
 

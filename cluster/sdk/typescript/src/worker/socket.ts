@@ -1,9 +1,7 @@
 // A WebSocket client. Node's own cannot use a Unix socket or a CA file, and hides pings and the status of a refusal.
 
-import { Buffer } from "node:buffer";
-import { hash, randomInt } from "node:crypto";
-import * as net from "node:net";
-import * as tls from "node:tls";
+import type { Buffer } from "node:buffer";
+import type { Socket as Stream } from "node:net";
 import { MeshError } from "../errors.ts";
 import { connectionHint, type NodeAddress } from "../nodes.ts";
 
@@ -13,10 +11,16 @@ const BACKLOG_BYTES_MAX = 1 << 20;
 const HANDSHAKE_MS = 10_000;
 const HEAD_BYTES_MAX = 64 << 10;
 
-function connect({ url, ca }: NodeAddress, target: URL): net.Socket {
+// A static import would keep the client, which uses this module too, out of browsers.
+const buffers = () => process.getBuiltinModule("node:buffer").Buffer;
+const hashing = () => process.getBuiltinModule("node:crypto");
+
+function connect({ url, ca }: NodeAddress, target: URL): Stream {
+  const net = process.getBuiltinModule("node:net");
   if (url.startsWith("unix:")) return net.connect({ path: url.slice("unix:".length) });
   const host = target.hostname.replace(/^\[|\]$/g, "");
   if (target.protocol === "http:") return net.connect({ host, port: Number(target.port || 80) });
+  const tls = process.getBuiltinModule("node:tls");
   return tls.connect({ host, port: Number(target.port || 443), ca, servername: net.isIP(host) ? undefined : host });
 }
 
@@ -25,17 +29,19 @@ export class Socket {
   /** Counts arrivals, pings included. */
   heard = 0;
   readonly closed: Promise<void>;
-  readonly #stream: net.Socket;
+  readonly #stream: Stream;
   #unread: Buffer[];
   /** How many more bytes the next frame needs. */
   #missing = 0;
   #fragments: Buffer[] = [];
   #room: PromiseWithResolvers<void> | undefined;
 
-  /** Rejects with `connection_denied` or `connection_failed`. */
-  static open(node: NodeAddress, path: string): Promise<Socket> {
-    const key = Buffer.from(crypto.getRandomValues(new Uint8Array(16))).toString("base64");
-    const accepted = hash("sha1", `${key}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`, "base64");
+  /** Rejects with `connection_denied` or `connection_failed`. A socket in the background lets the program exit. */
+  static open(node: NodeAddress, path: string, isBackground = false): Promise<Socket> {
+    const key = buffers()
+      .from(crypto.getRandomValues(new Uint8Array(16)))
+      .toString("base64");
+    const accepted = hashing().hash("sha1", `${key}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`, "base64");
     const target = new URL((node.url.startsWith("unix:") ? "http://node" : node.url) + path);
     const lines = [`GET ${target.pathname} HTTP/1.1`, `Host: ${target.host}`, "Connection: Upgrade"];
     lines.push("Upgrade: websocket", "Sec-WebSocket-Version: 13", `Sec-WebSocket-Key: ${key}`);
@@ -43,19 +49,21 @@ export class Socket {
     if (node.namespace) lines.push(`Meshnode-Namespace: ${node.namespace}`);
     const { promise, resolve, reject } = Promise.withResolvers<Socket>();
     const stream = connect(node, target);
+    const details: { status?: number; is_silent?: boolean } = {};
     const fail = (problem: string, hint?: string, code = "connection_failed") => {
-      reject(new MeshError(code, `the node at ${node.url} ${problem}`, { hint }));
+      reject(new MeshError(code, `the node at ${node.url} ${problem}`, { hint, details }));
       stream.destroy();
     };
-    let bytes = Buffer.from("");
+    let bytes = buffers().from("");
     const readHead = (data: Buffer) => {
-      bytes = Buffer.concat([bytes, data]);
+      bytes = buffers().concat([bytes, data]);
       const end = bytes.toString("latin1").indexOf("\r\n\r\n");
       if (end < 0 && bytes.length < HEAD_BYTES_MAX) return;
       stream.off("data", readHead);
       const head = bytes.subarray(0, end).toString();
       const status = /^HTTP\S+ (\d+)/.exec(head)?.[1] ?? "no HTTP";
       if (status === "101" && head.includes(accepted)) return resolve(new Socket(stream, bytes.subarray(end + 4)));
+      details.status = Number(status);
       if (status !== "401" && status !== "403") return fail(`answered ${status} to a worker`);
       const reason = status === "401" ? "it is missing, unknown, revoked or expired" : "its role does not allow this";
       const role = path.endsWith("/check") ? "observer or admin" : "worker";
@@ -64,11 +72,16 @@ export class Socket {
     stream.on("data", readHead).on("close", () => fail("has closed the connection"));
     stream.on("error", ({ message, code }) => fail(`is unreachable: ${message || code}`, connectionHint(message)));
     stream.write(`${lines.join("\r\n")}\r\n\r\n`);
-    const timer = setTimeout(() => fail(`has not answered within ${HANDSHAKE_MS / 1000} s`), HANDSHAKE_MS);
-    return promise.finally(() => clearTimeout(timer));
+    const timers = process.getBuiltinModule("node:timers");
+    const timer = timers.setTimeout(() => {
+      details.is_silent = true;
+      fail(`has not answered within ${HANDSHAKE_MS / 1000} s`);
+    }, HANDSHAKE_MS);
+    if (isBackground) for (const each of [stream, timer]) each.unref();
+    return promise.finally(() => timers.clearTimeout(timer));
   }
 
-  private constructor(stream: net.Socket, rest: Buffer) {
+  private constructor(stream: Stream, rest: Buffer) {
     this.#stream = stream.setNoDelay().setKeepAlive(true, 10_000);
     this.#unread = [rest];
     this.closed = new Promise((resolve) => stream.on("close", () => resolve()));
@@ -100,13 +113,15 @@ export class Socket {
   }
 
   #write(opcode: number, payload: string | Uint8Array): void {
-    const size = typeof payload === "string" ? Buffer.byteLength(payload) : payload.length;
+    const size = typeof payload === "string" ? buffers().byteLength(payload) : payload.length;
     const start = size < 126 ? 6 : size < 65_536 ? 8 : 14;
-    const frame = Buffer.allocUnsafe(start + size).fill(0, 0, start);
+    const frame = buffers()
+      .allocUnsafe(start + size)
+      .fill(0, 0, start);
     frame[0] = 0x80 | opcode;
     frame[1] = 0x80 | (start === 6 ? size : start === 8 ? 126 : 127);
     if (start > 6) frame.writeUIntBE(size, start === 8 ? 2 : 6, start === 8 ? 2 : 4);
-    frame.writeUIntBE(randomInt(2 ** 32), start - 4, 4);
+    frame.writeUIntBE(hashing().randomInt(2 ** 32), start - 4, 4);
     if (typeof payload === "string") frame.write(payload, start);
     else frame.set(payload, start);
     for (let index = 0; index < size; index++) {
@@ -120,7 +135,7 @@ export class Socket {
     this.#unread.push(data);
     this.#missing -= data.length;
     if (this.#missing > 0) return;
-    let bytes = this.#unread.length === 1 ? data : Buffer.concat(this.#unread);
+    let bytes = this.#unread.length === 1 ? data : buffers().concat(this.#unread);
     while (bytes.length >= 2) {
       const [first, short] = [bytes[0] as number, (bytes[1] as number) & 0x7f];
       const start = short < 126 ? 2 : short === 126 ? 4 : 10;
@@ -137,7 +152,7 @@ export class Socket {
       this.#fragments.push(payload);
       if (!(first & 0x80)) continue;
       const parts = this.#fragments.splice(0);
-      this.onMessage((parts.length === 1 ? payload : Buffer.concat(parts)).toString());
+      this.onMessage((parts.length === 1 ? payload : buffers().concat(parts)).toString());
     }
     this.#unread = bytes.length > 0 ? [bytes] : [];
   }
