@@ -57,16 +57,19 @@ class Tap:
         with worker, socket.socket(socket.AF_UNIX) as node:
             node.connect(self._target)
             self._to_node.append(node)
-            threading.Thread(target=self._pass, args=("node", node, worker), daemon=True).start()
-            self._pass("worker", worker, node)
+            is_client = threading.Event()
+            threading.Thread(target=self._pass, args=("node", node, worker, is_client), daemon=True).start()
+            self._pass("worker", worker, node, is_client)
 
-    def _pass(self, sender, source, target):
+    def _pass(self, sender, source, target, is_client):
         with source.makefile("rb") as reader, contextlib.suppress(OSError, struct.error):
             head = b""
             while not head.endswith(b"\r\n\r\n") and (line := reader.readline()):
                 head += line
+            if head.startswith(b"GET /v1/connect "):
+                is_client.set()  # The frames of a client's connection pass unseen.
             target.sendall(head)
-            is_socket = b"websocket" in head.lower()
+            is_socket = b"websocket" in head.lower() and not is_client.is_set()
             if is_socket and sender == "worker":
                 self._worker_socket = target
             read = self._message if is_socket else lambda *_: reader.read1()

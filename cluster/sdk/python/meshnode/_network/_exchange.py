@@ -19,7 +19,7 @@ NETWORK_ERRORS = (aiohttp.ClientError, OSError, asyncio.TimeoutError)
 CONNECT_ERRORS = (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError)
 """No connection came about, so nothing was sent."""
 _FRAME_BODY_BYTES_MAX = 256 << 10
-_FRAME_HEAD_LENGTH_MAX = 8 << 10
+_FRAME_HEAD_LENGTH_MAX = 4 << 10
 _AGE_MS_MAX = 3_600_000
 _CONTROL = re.compile("[\x00-\x08\x0a-\x1f\x7f\ud800-\udfff]")
 
@@ -57,6 +57,8 @@ class Request:
         if head and _CONTROL.search(head):
             name = next(name for name, value in headers.items() if _CONTROL.search(value))
             raise ValueError(f"the {name} of a request cannot contain a line break or another control character")
+        if " " in head or "\t" in head:  # HTTP ignores them at the ends, and a frame would be refused.
+            self.headers = {name: value.strip(" \t") for name, value in headers.items()}
         self.needs_http = len(body or b"") > _FRAME_BODY_BYTES_MAX or len(path) + len(head) > _FRAME_HEAD_LENGTH_MAX
 
     def headers_at_start(self, end: float) -> dict[str, str]:

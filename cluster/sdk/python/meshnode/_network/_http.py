@@ -216,7 +216,7 @@ class Transport:
     async def websocket(self, node: Address, path: str) -> aiohttp.ClientWebSocketResponse:
         # No heartbeat: after a handler has blocked the loop, its timeout would close a healthy connection.
         # `Connection` answers the node's pings itself, since it also notices their absence.
-        session = await self._session(node)
+        session = (await self._pool()).session(node, upgrades=True)
         connecting = session.ws_connect(node.url + path, max_msg_size=MESSAGE_BYTES_MAX + 1, autoping=False)
         socket = await wait_for(connecting, 10)
         self.has_connected = True

@@ -8,7 +8,7 @@ import contextvars
 import sys
 import time
 import weakref
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
 
 import aiohttp
 
@@ -24,6 +24,7 @@ from ._window import OpenExchanges
 if sys.platform != "win32":
     import resource
 
+_Sessions = dict[tuple[Address, bool], aiohttp.ClientSession]
 _SHORT_REQUESTS_MAX = 512
 _FILES_MAX = 32_768
 
@@ -32,7 +33,7 @@ class Pool:
     def __init__(self) -> None:
         self.slots = Slots()
         self._loop = asyncio.get_running_loop()
-        self._sessions: dict[Address, aiohttp.ClientSession] = {}
+        self._sessions: _Sessions = {}
         self._channels: dict[Address, Channel] = {}
         self._running: dict[asyncio.Task[None], Channel] = {}
         """Also the channels that take no more requests."""
@@ -72,15 +73,17 @@ class Pool:
             if not self._loop.is_closed():
                 self._http.remove(exchange)
 
-    def session(self, node: Address) -> aiohttp.ClientSession:
-        if (session := self._sessions.get(node)) is None:
+    def session(self, node: Address, *, upgrades: bool = False) -> aiohttp.ClientSession:
+        """One that `upgrades` reuses no connection, since a node of 0.7.0 stops reading after a refused upgrade."""
+        if (session := self._sessions.get((node, upgrades))) is None:
             _check_platform(node)
             connector: aiohttp.BaseConnector
             if node.socket:
-                connector = aiohttp.UnixConnector(node.socket, limit=0)
+                connector = aiohttp.UnixConnector(node.socket, limit=0, force_close=upgrades)
             else:
-                connector = aiohttp.TCPConnector(limit=0, ssl=tls_context(node.ca_file) if node.ca_file else True)
-            session = self._sessions[node] = aiohttp.ClientSession(
+                trust = tls_context(node.ca_file) if node.ca_file else True
+                connector = aiohttp.TCPConnector(limit=0, ssl=trust, force_close=upgrades)
+            session = self._sessions[node, upgrades] = aiohttp.ClientSession(
                 connector=connector,
                 headers=node.headers,
                 cookie_jar=aiohttp.DummyCookieJar(),
@@ -98,7 +101,8 @@ class Pool:
             await self._sessions.popitem()[1].close()
 
     def _connect(self, node: Address, on_open: Callable[[], None]) -> Channel:
-        channel = Channel(self.session(node), f"{node.url}/v1/connect", on_open, self._channels.get(node))
+        session = self.session(node, upgrades=True)
+        channel = Channel(session, f"{node.url}/v1/connect", on_open, self._channels.get(node))
         self._channels[node] = self._running[channel.task] = channel
         channel.task.add_done_callback(self._running.pop)
         return channel
@@ -134,14 +138,14 @@ def _check_platform(node: Address) -> None:
         raise ConnectionFailed(f"Python on Windows cannot use the Unix socket {node}", hint=hint)
 
 
-def _disown(sessions: Mapping[Address, aiohttp.ClientSession]) -> None:
+def _disown(sessions: _Sessions) -> None:
     """Keeps their connections from being closed or reported as leaks."""
     for session in sessions.values():
         if session.connector is not None:
             session.connector._closed = True
 
 
-def _disown_if_stopped(loop: asyncio.AbstractEventLoop, sessions: Mapping[Address, aiohttp.ClientSession]) -> None:
+def _disown_if_stopped(loop: asyncio.AbstractEventLoop, sessions: _Sessions) -> None:
     """For a client that was never closed. A loop that still runs closes the sessions through `lifetime`."""
     if not loop.is_running():
         _disown(sessions)
