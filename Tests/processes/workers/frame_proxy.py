@@ -108,7 +108,7 @@ class FaultyProxy(FrameProxy):
     """Gives each entry of `faults` its fault, and delivers late copies of those calls to any node.
 
     With `before`, the connection breaks at the call's frame, and with `after` at its answer. The others strike a call
-    whose caller waits for at most a second: with `held` it does not arrive in time, and with `mute` its answer does not.
+    whose caller waits for at most a second: with `held` it comes late, and with `mute` its answer is lost.
     """
 
     def __init__(self, nodes: list[str], token: str, faults: dict[str, str], chance: random.Random) -> None:

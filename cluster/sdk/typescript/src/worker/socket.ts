@@ -1,7 +1,5 @@
 // A WebSocket client. Node's own cannot use a Unix socket or a CA file, and hides pings and the status of a refusal.
 
-import type { Buffer } from "node:buffer";
-import type { Socket as Stream } from "node:net";
 import { MeshError } from "../errors.ts";
 import { connectionHint, type NodeAddress } from "../nodes.ts";
 
@@ -12,6 +10,8 @@ const HANDSHAKE_MS = 10_000;
 const HEAD_BYTES_MAX = 64 << 10;
 
 // A static import would keep the client, which uses this module too, out of browsers.
+type Buffer = import("node:buffer").Buffer;
+type Stream = import("node:net").Socket;
 const buffers = () => process.getBuiltinModule("node:buffer").Buffer;
 const hashing = () => process.getBuiltinModule("node:crypto");
 
