@@ -33,7 +33,7 @@ class JWKSHandler(Handler):
 class TLSAndJWT(AccessCase):
     @classmethod
     def flags(cls):
-        cls.certificate, cls.private_key = write_certificate(cls.mesh.folder, "node", cls.mesh.address)
+        cls.certificate, cls.private_key = write_certificate(cls.mesh.folder, "node", cls.mesh.address, "node.test")
         cls.ca_file = shutil.copy(cls.certificate, cls.mesh.folder / "ca.crt")
         cls.issuer = ScriptedServer(JWKSHandler, [])
         cls.addClassCleanup(cls.issuer.close)
@@ -125,13 +125,12 @@ class TLSAndJWT(AccessCase):
 
     def test_a_host_name_may_end_with_a_dot(self):
         async def main():
-            place = urlsplit(self.url)
-            url = f"https://{place.hostname}.:{place.port}"
+            url = f"https://node.test.:{urlsplit(self.url).port}"
             async with AgentMesh(url, token=self.key("admin"), ca_file=self.ca_file) as mesh:
                 return await mesh.ask("/meshnode/echo/dot", "hello")
 
         resolve = socket.getaddrinfo
-        with mock.patch("socket.getaddrinfo", lambda host, *rest: resolve(host.rstrip("."), *rest)):
+        with mock.patch("socket.getaddrinfo", lambda _, *rest: resolve(self.mesh.address, *rest)):
             self.assertEqual(asyncio.run(asyncio.wait_for(main(), PATIENCE)), "hello")
 
     def test_a_new_certificate_is_served_and_a_broken_one_is_not(self):
@@ -146,7 +145,7 @@ class TLSAndJWT(AccessCase):
                     return False
             return True
 
-        certificate, key = write_certificate(self.mesh.folder, "renewed", self.mesh.address)
+        certificate, key = write_certificate(self.mesh.folder, "renewed", self.mesh.address, "node.test")
         shutil.copy(certificate, self.certificate)
         self.node.wait_until("it says so", lambda: "does not belong to the certificate" in self.node.log.read_text())
         self.assertTrue(is_signed_by(self.ca_file))

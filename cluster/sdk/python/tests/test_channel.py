@@ -57,7 +57,7 @@ async def test_a_refused_upgrade_is_tried_again_after_a_minute() -> None:
     node = Node()
     node.accepts = False
     async with serving(node) as transport:
-        assert await asyncio.gather(transport.get("/a"), transport.get("/a")) == ["http", "http"]
+        assert [*await asyncio.gather(transport.get("/a"), transport.get("/a"))] == ["http", "http"]
         node.accepts = True
         assert (await transport.get("/a"), node.upgrades) == ("http", 1)
         (channel,) = (await transport._pool())._channels.values()
