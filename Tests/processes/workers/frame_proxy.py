@@ -75,7 +75,7 @@ class FrameProxy:
 
     async def _up(self, link: Link) -> None:
         async for message in link.client:
-            frames, passed = [json.loads(line) for line in message.data.split("\n")], []
+            frames, passed = [json.loads(line) for line in message.data.split("\n") if line], []
             self.batches.append(len(frames))
             for frame in frames:
                 if "path" in frame:

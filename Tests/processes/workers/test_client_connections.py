@@ -28,6 +28,7 @@ from meshnode import AgentMesh, ConnectionDenied, MeshError, MeshTimeout, SyncCl
 from meshnode._network._slots import Slots
 
 FIRST, COUNT = map(int, os.environ.get("CONNECTION_SEEDS", "1:1").split(":"))
+SWIFT = os.environ.get("MESHNODE_TEST_SWIFT_WORKER", "")
 SLOT_KEY = re.compile(r"~[0-9a-f]{32}\.(0|[1-9]\d{0,4})\.[1-9]\d*")
 ECHO = "/meshnode/echo"
 TALLIES = """
@@ -158,18 +159,25 @@ class Connections(AccessCase):
                 await asyncio.gather(*map(follow, callers))
         return outcomes
 
-    async def follow_in_typescript(self, urls, callers, is_planted=False):
-        """The program ends by itself, although its connection is open."""
+    def write_plan(self, urls, callers, is_planted):
         plan = self.mesh.folder / f"plan{next(NUMBERS)}.json"
         plan.write_text(json.dumps({"urls": urls, "token": self.token, "callers": callers, "is_planted": is_planted}))
-        return json.loads(await output_of(NODE, Path(__file__).with_name("planned_calls.ts"), plan))
+        return plan
 
-    def search(self, follow, seed, is_planted=False):
+    async def follow_in_typescript(self, urls, callers, is_planted=False):
+        """The program ends by itself, although its connection is open."""
+        program = Path(__file__).with_name("planned_calls.ts")
+        return json.loads(await output_of(NODE, program, self.write_plan(urls, callers, is_planted)))
+
+    async def follow_in_swift(self, urls, callers, is_planted):
+        return json.loads(await output_of("env", f"PLAN={self.write_plan(urls, callers, is_planted)}", SWIFT))
+
+    def search(self, follow, seed, is_planted=False, kinds=("before", "after", "held", "mute")):
         """What is wrong with the tallies and the answers."""
         chance, name = random.Random(seed), next(NUMBERS)
         paths = [f"/tallies/{name}-{index}" for index in range(3)]
         entries = [[f"{caller}.{index}" for index in range(4 if is_planted else 10)] for caller in range(12)]
-        kinds = ["before", "after", "held", "mute"] * (2 if is_planted else 4)
+        kinds = kinds * (2 if is_planted else 4)
         faults = dict(zip(chance.sample([each for row in entries for each in row], len(kinds)), kinds, strict=True))
 
         def planned(entry):
@@ -226,6 +234,13 @@ class Connections(AccessCase):
     @needs_typescript
     def test_typescript_loses_and_repeats_nothing_and_a_reused_slot_is_caught(self):
         self.check_search(self.follow_in_typescript)
+
+    @unittest.skipUnless(SWIFT, "the Swift program has a step of its own: scripts/test conformance")
+    def test_swift_loses_and_repeats_nothing(self):
+        # It leaves a call's timeout to the node, so it would wait long for an answer that the proxy keeps.
+        for seed in range(FIRST, FIRST + COUNT):
+            problems = self.search(self.follow_in_swift, seed, kinds=("before", "after"))
+            self.assertEqual(problems, [], f"CONNECTION_SEEDS={seed}:1")
 
     def test_many_python_calls_share_one_socket_and_stuck_ones_do_not_stop_others(self):
         self.check_windows(self.follow_in_python)
