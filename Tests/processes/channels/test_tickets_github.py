@@ -2,6 +2,8 @@
 
 import asyncio
 import unittest
+from itertools import takewhile
+from urllib.parse import parse_qs
 
 from agent_support import NUMBERS, webhook_tool
 from forges import Person
@@ -35,9 +37,20 @@ class GitHubTickets(MainStories, FurtherStories, GitHubCase):
 
     def test_polls_cost_no_quota_while_nothing_changes(self):
         self.coder()
-        self.shown(self.ann.assign())
-        self.github.ahead = 120
-        wait_until("the polls find no change", lambda: [each.status for each in self.proxy.requests[-3:]] == [304] * 3)
+        # The run's first comment is edited after its answer, and that change makes the channel read the ticket again.
+        self.shown(self.ann.assign(), "The run has ended")
+
+        def has_read_again():
+            since_edit = takewhile(lambda each: each.method == "GET", reversed(self.proxy.requests))
+            return any("/timeline" in each.path and each.status for each in since_edit)
+
+        def has_passed_change():
+            polls = (each for each in self.proxy.requests if each.is_poll and each.status == 304)
+            return any(parse_qs(each.path)["since"][0] > changed for each in polls)
+
+        wait_until("the channel has read its last edit", has_read_again)
+        changed, self.github.ahead = self.github.stamp(), 120
+        wait_until("the polls find no change", has_passed_change)
         self.settle()
         used = self.github.used["bot"]
         self.settle()
