@@ -47,6 +47,7 @@ class WithTools(LayoutCase):
             ({"pyproject.toml": uv.replace("'tax'", "'tax', 'pdf'")}, "in pdf; run 'uv lock'"),
             ({".python-version": "3.99"}, "asks for 3.99"),
             ({"pyproject.toml": uv.replace(">=3.10", ">=3.99")}, "requires Python >=3.99"),
+            ({"requirements.txt": "tax\npdf"}, "which lacks pdf"),
         ):
             with self.subTest(cause):
                 self.lay_out({"pyproject.toml": uv}, "uv lock")
@@ -57,7 +58,6 @@ class WithTools(LayoutCase):
         for before, command, after, warning in (
             (poetry, "poetry lock", {"pyproject.toml": poetry.replace("'tax'", "'tax>0'")}, "poetry lock"),
             (uv, "uv lock", {"pyproject.toml": uv + UV_INDEX.replace("team", "new")}, "from the project's index"),
-            (uv, "", {"pdm.lock": ""}, "pdm.lock is not obeyed"),
         ):
             with self.subTest(warning):
                 self.lay_out({"pyproject.toml": before}, command)
@@ -136,7 +136,7 @@ class Node(LayoutCase):
         projects = [self.lay_out({"package.json": json.dumps(each)}, f"{tool} install") for tool, each in rows]
         self.indexes.publish_for_node("billing", "1.1.0")
         (self.indexes.root / "meshnode-0.5.0.tgz").rename(away := self.indexes.root / "away")
-        self.assertIn("pnpm-lock.yaml is not obeyed", self.deployed()[1])
+        self.fail_to_deploy({}, "pnpm-lock.yaml is not obeyed", "is not deployed")
         self.indexes.publish_for_node("pnpm", "10.33.0", pnpm().resolve().parents[1], bin={"pnpm": "bin/pnpm.cjs"})
 
         for (tool, manifest), self.project in zip(rows, projects, strict=True):

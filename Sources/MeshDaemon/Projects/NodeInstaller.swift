@@ -46,7 +46,7 @@ struct NodeInstaller {
         try await self.resolve(["npm", "install"] + Self.npmOptions)
         return [
             "npm installs package.json",
-            Installation.warning + "\(NodeManifest.pnpmLock) is not obeyed, since \(cause); install pnpm there",
+            Installation.mismatch + "\(NodeManifest.pnpmLock) is not obeyed, since \(cause); install pnpm there",
         ]
     }
 

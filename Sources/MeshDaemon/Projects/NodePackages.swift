@@ -23,7 +23,7 @@ struct NodePackages {
         try self.checkPlaces(of: manifest)
         if manifest.lock == nil, let lock = Self.foreignLocks.first(where: self.installation.has) {
             try self.installation.note([
-                Installation.warning + "\(lock) is not obeyed; deploy a package-lock.json or a pnpm-lock.yaml"
+                Installation.mismatch + "\(lock) is not obeyed; deploy a package-lock.json or a pnpm-lock.yaml"
             ])
         }
         guard let compiling = manifest.withCompiler else {

@@ -12,7 +12,7 @@ import pytest
 
 from meshnode._install import _tools
 from meshnode._install._environments import INVENTORY, MARK, find_lock, keep, replace
-from meshnode._install._interpreters import Python, release, satisfies
+from meshnode._install._interpreters import Python, choose, release, satisfies
 from meshnode._install._lists import with_extras
 from meshnode._install._locked import LockedDependencies
 from meshnode._install._locks import Pin, PoetryLock, UvLock
@@ -185,10 +185,40 @@ def test_a_lock_that_is_stale_for_a_sibling_is_a_mismatch(needs: list[str], diff
     )
 
 
-def test_requirements_beside_the_lock_of_poetry_are_installed_as_before() -> None:
-    for name in "pyproject.toml", "poetry.lock", "requirements.txt":
-        Path(name).touch()
-    assert (find_lock({}), "poetry.lock is not obeyed" in notes[0]) == (None, True)
+@pytest.mark.parametrize(
+    ("lock", "requirements", "is_mismatch"),
+    [
+        ("poetry.lock", 'Tax[eu]==1.0 ; python_version >= "3.10" \\\n    --hash=sha256:00\nlib @ file:///lib', False),
+        ("poetry.lock", "tax==1.1", True),
+        ("poetry.lock", "tax", True),
+        ("poetry.lock", "", True),
+        ("pdm.lock", "# exported\ntax==1.0\nmeshnode", False),
+        ("pdm.lock", "tax==1.*", True),
+        ("Pipfile.lock", "", True),
+        ("uv.lock", "tax>=1", False),
+        ("uv.lock", "tax\npdf", True),
+    ],
+)
+def test_requirements_that_are_no_export_of_the_lock_are_a_mismatch(
+    lock: str, requirements: str, is_mismatch: bool
+) -> None:
+    Path("pyproject.toml").write_text(PROJECT)
+    Path("requirements.txt").write_text(requirements)
+    Path(lock).write_text(
+        """package = [
+            {name = "shop", version = "1", source = {virtual = "."}},
+            {name = "tax", version = "1.0", source = {registry = "http://team"}},
+        ]"""
+    )
+    assert (find_lock(read_toml(Path("pyproject.toml"))) is not None) == (lock == "uv.lock")
+    assert [note.partition(":")[0] for note in notes] == ["mismatch"] * is_mismatch
+
+
+@pytest.mark.parametrize(("asked", "kind"), [("pypy3.10", "mismatch"), ("3.13t", "mismatch"), ("system", "warning")])
+def test_another_build_of_python_is_a_mismatch(asked: str, kind: str) -> None:
+    Path(".python-version").write_text(asked)
+    choose({}, Path(), None, Path("tools"))
+    assert [note.partition(":")[0] for note in notes] == [kind]
 
 
 def test_a_further_index_of_the_node_gets_a_warning() -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import codecs
 import os
+import re
 import shutil
 import tempfile
 from collections.abc import Callable
@@ -22,12 +23,12 @@ from meshnode._install._support import (
     SDK,
     attempt,
     digest,
+    mismatch,
     name_of,
     notes,
     read_toml,
     run,
     site_packages,
-    warn,
 )
 from meshnode._install._unlocked import Dependencies
 
@@ -45,18 +46,30 @@ def find_lock(settings: dict[str, Any]) -> UvLock | PoetryLock | None:
         if (root / LOCK).exists():
             lock = UvLock(root, settings)
             # It is often an export of the lock.
-            text = REQUIREMENTS.read_text("utf-8-sig", "replace") if REQUIREMENTS.exists() else ""
-            names = set(map(name_of, text.splitlines())) - {"", "meshnode"}
-            if further := names - {each["name"] for each in lock.packages}:
-                warn(f"{REQUIREMENTS} is not used beside {LOCK}, which lacks {min(further)}; run 'uv add' for it")
+            if further := _listed().keys() - {each["name"] for each in lock.packages}:
+                mismatch(f"{REQUIREMENTS} is not used beside {LOCK}, which lacks {min(further)}; run 'uv add' for it")
             return lock
     if POETRY_LOCK.exists() and PYPROJECT.exists():
         if not REQUIREMENTS.exists():
             return PoetryLock(settings, declared(settings))
-        warn(f"{POETRY_LOCK} is not obeyed beside {REQUIREMENTS}; remove that file, or keep it an export of the lock")
-    for name in filter(os.path.exists, FOREIGN_LOCKS):
-        warn(f"{name} is not obeyed; deploy a uv.lock or a poetry.lock, or export it to {REQUIREMENTS}")
+        locked = {(name_of(each["name"]), each["version"]) for each in read_toml(POETRY_LOCK).get("package", [])}
+        if not _listed() or not locked.issuperset(_listed().items()):
+            mismatch(f"{POETRY_LOCK} is not obeyed beside {REQUIREMENTS}; remove that file, or export the lock to it")
+    # A list of exact versions is taken for the lock's export.
+    for name in () if _listed() and all(_listed().values()) else filter(os.path.exists, FOREIGN_LOCKS):
+        mismatch(f"{name} is not obeyed; deploy a uv.lock or a poetry.lock, or export it to {REQUIREMENTS}")
     return None
+
+
+def _listed() -> dict[str, str]:
+    """The packages that `requirements.txt` takes from an index, each with its exact version or an empty text."""
+    text = REQUIREMENTS.read_text("utf-8-sig", "replace") if REQUIREMENTS.exists() else ""
+    found = (
+        re.match(r"([\w.-]+)\s*(?:\[.*?\])?\s*(?:(@)|===?\s*([\w.!+]+)(?![\w.!+*]))?", line)
+        for line in text.splitlines()
+    )
+    listed = {name_of(each.string): each[3] or "" for each in found if each and not each[2]}
+    return {name: version for name, version in listed.items() if name not in ("", "meshnode")}
 
 
 def plan(variables: list[str], tools: Path) -> Dependencies | LockedDependencies:

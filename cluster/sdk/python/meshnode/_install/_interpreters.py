@@ -106,7 +106,9 @@ def choose(settings: dict[str, Any], root: Path, uv: str | None, tools: Path) ->
         python = best()
     if not all(rank(python)) or (words and not found):
         asked = f".python-version asks for {words[0]}" if rank(python)[0] else f"the project requires Python {required}"
-        report = warn if all(rank(python)[:2]) else mismatch
+        # Any other word is the name of an environment on the developer's machine, such as `system`.
+        is_other_build = bool(words and not found and re.match(r"pypy|graalpy|(c?python[@-]?)?[<>=~]*\d", words[0]))
+        report = warn if all(rank(python)[:2]) and not is_other_build else mismatch
         report(
             f"{asked}, but it gets Python {'.'.join(map(str, python.version))}; "
             "install that version with its module venv on the node, as python3.N in the daemon's PATH, "
