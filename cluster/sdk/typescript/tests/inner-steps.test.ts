@@ -122,7 +122,7 @@ describe("an inner once step", { concurrency: true }, () => {
       assert.deepEqual(effects, ["refund"]);
       assert.match(
         reason,
-        /may have executed as outer#0\/.*it is marked 'once'.*a name of its own.*inner-steps\.test\.ts:\d+/,
+        /(may have executed as outer#0\/.*it is marked 'once'|would get the result of another).*a name of its own.*inner-steps\.test\.ts:\d+/,
       );
     });
 
@@ -132,13 +132,13 @@ describe("an inner once step", { concurrency: true }, () => {
     });
   }
 
-  test("gets a warning if it may have got the result of another", async () => {
-    const { effects, status, warnings } = await twice(inCatch, [1, 0]);
-    assert.deepEqual([status, effects], ["completed", ["work", "refund"]]);
-    assert.match(warnings.join(), /the inner step 'x' may have got the result of another/);
+  test("stalls its run instead of getting the result of another", async () => {
+    const { effects, reason } = await twice(inCatch, [1, 0]);
+    assert.deepEqual(effects, ["work", "refund"]);
+    assert.match(reason, /the inner step outer#0\/x#0 would get the result of another/);
   });
 
-  test("may be taken at either of two places", async () => {
+  test("may be taken at either of two places if it has an input", async () => {
     const { effects, status } = await twice(
       async ({ io, once }) => {
         if (
@@ -147,8 +147,8 @@ describe("an inner once step", { concurrency: true }, () => {
             () => false,
           )
         )
-          await once("close");
-        else await once("close");
+          await once("close", "door");
+        else await once("close", "door");
       },
       [0, 1],
     );

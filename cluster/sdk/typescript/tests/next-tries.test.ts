@@ -40,6 +40,21 @@ const checkout = agent({
   },
 });
 
+/** Its schema draws an id. A caller sends the input without it, so each try sends the same. */
+const drawing = {
+  "~standard": {
+    version: 1,
+    vendor: "test",
+    jsonSchema: { input: () => ({ type: "object" }), output: () => ({ type: "object" }) },
+    validate: (value: unknown) => ({ value: { id: crypto.randomUUID(), ...(value as object) } }),
+  },
+} as const;
+const booker = agent({
+  name: "booker",
+  input: drawing,
+  run: (_, ctx) => ctx.step("book", () => happen("book"), { once: true }),
+});
+
 const starting = agent({ name: "starting", run: async () => (await client.start(checkout, null)).result() });
 const streaming = agent({ name: "streaming", run: () => Array.fromAsync(client.stream(checkout, null)) });
 const looking = agent({
@@ -70,6 +85,7 @@ const cases: Record<string, [(ctx: Context) => PromiseLike<unknown>, string[]]> 
   failedStart: [async () => [await (await client.start(checkout, null)).result()], ["charge"]],
   failedStream: [() => Array.fromAsync(client.stream(checkout, null)), ["charge"]],
   replacedRun: [async () => [await client.call(mailer, null).catch(() => client.call(mailer, null))], ["mail"]],
+  drawnId: [async (ctx) => [await ctx.call(booker, {} as never)], ["book"]],
   once: [async (ctx) => [await pay(ctx, "a")], ["a"]],
 };
 
@@ -93,7 +109,7 @@ const tried = agent({
     ),
 });
 
-const mesh = await startTestMesh({ agents: [tried, mailer, checkout, starting, streaming, looking, account] });
+const mesh = await startTestMesh({ agents: [tried, mailer, checkout, booker, starting, streaming, looking, account] });
 after(() => mesh.stop());
 const client: Client = new Client({ url: mesh.node.url, token: mesh.node.token });
 

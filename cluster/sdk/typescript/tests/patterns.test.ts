@@ -202,17 +202,16 @@ describe("a step", { concurrency: true }, () => {
     assert.deepEqual(seen, ["ann", "bob", "ann"]);
   });
 
-  test("gives its retry's test the real error, and warns that the function gets another class", async () => {
+  test("gives its retry's test the real error, and the function an error of its class", async () => {
     class Declined extends Error {}
     const thrown = [new Error("busy"), new Declined("no funds"), new Error("one try too many")];
     const retry = { delayMs: 1, when: (error: unknown) => !(error instanceof Declined) };
     const { output, warnings } = await replayed((ctx) =>
       ctx
         .step("charge", ({ attempt }) => Promise.reject(thrown[attempt - 1]), { retry })
-        .catch((error) => error.message),
+        .catch((error) => error instanceof Declined && error.message),
     );
-    assert.equal(output, "no funds");
-    assert.match(warnings?.[0]?.message ?? "", /list Declined in the agent's `errors`/);
+    assert.deepEqual([output, warnings ?? []], ["no funds", []]);
   });
 
   test("has its result checked by its schema, also after a deploy", async () => {

@@ -87,21 +87,25 @@ describe("a worker", { concurrency: true }, () => {
     for (const each of seen) assert.deepEqual(each, [value(), undefined]);
   });
 
-  test("gives back a step's error as its class, if it knows that", async () => {
-    class Unlisted extends RangeError {}
+  test("gives back a step's error as its class, also if the agent does not list that", async () => {
+    class Base extends RangeError {}
+    class Unlisted extends Base {
+      get loud() {
+        return this.message.toUpperCase();
+      }
+    }
+    const Namesake = class Unlisted extends RangeError {};
     const thrown = [new OutOfStock("none", { cause: new TypeError("why") }), new Unlisted("odd"), "text"];
     const body = (ctx: Context) =>
       Promise.all(thrown.map((error) => ctx.step("fail", () => Promise.reject(error)).catch((caught) => caught)));
     for (const [listed, unlisted, text] of (await twice(body, { errors: [OutOfStock] })) as unknown[][]) {
       assert.ok(listed instanceof OutOfStock && listed.cause instanceof TypeError);
       assert.deepEqual([listed.message, listed.item, text], ["none", "tea", "text"]);
-      assert.equal((unlisted as Error).constructor, RangeError);
+      const matches = [Namesake, OutOfStock, Base, Unlisted, Base].map((kind) => unlisted instanceof kind);
+      assert.deepEqual([matches, (unlisted as Unlisted).loud], [[false, false, true, true, true], "ODD"]);
     }
-    const hint = /list Unlisted in the agent's `errors`/;
-    await assert.rejects(
-      outputOf((ctx) => ctx.step("fail", () => Promise.reject(thrown[1]))),
-      { hint },
-    );
+    const nested = (ctx: Context) => ctx.step("outer", () => ctx.step("fail", () => Promise.reject(thrown[1])));
+    assert.equal(await outputOf((ctx) => nested(ctx).catch((error) => error instanceof Unlisted)), true);
   });
 
   test("refuses a value that would change, and names the fix", async () => {

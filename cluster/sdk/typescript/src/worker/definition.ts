@@ -47,7 +47,7 @@ export interface AgentOptions {
   mcp?: boolean;
   /** Whether its steps show their input and output. They do by default. */
   recordSteps?: boolean;
-  /** Error classes that `instanceof` must recognize after a step has thrown them. Built-in ones need no entry. */
+  /** A step's error has these classes at once. It gets any other `class` back only when `instanceof` asks for it. */
   errors?: readonly ErrorClass[];
 }
 

@@ -12,7 +12,8 @@ import { isSameSite } from "./site.ts";
 const POLL_MS = 20;
 /** The function may still reach the recorded step, after a lookup or a child's chunk. */
 const DEADLINE_MS = 10_000;
-const ADVICE = "give each inner step a name of its own, and put I/O that chooses between steps into an inner step";
+const ADVICE =
+  "give each inner step a name of its own or an `input`, and put I/O that chooses between steps into an inner step";
 
 /** What the guard needs of a `Scope`. */
 interface Place<S> {
@@ -36,7 +37,7 @@ export class OnceGuard<S extends Place<S>> {
     this.#execution = execution;
   }
 
-  /** Takes each request inside a step. */
+  /** Takes each request inside a step, and may stall the run. */
   note({ key, step }: ScopeRequest<S>): void {
     const { frame, journal } = this.#execution;
     if (journal.ended.size + journal.open.size === 0) return;
@@ -44,9 +45,10 @@ export class OnceGuard<S extends Place<S>> {
     const site = this.#recordedSites().get(key);
     if (!site || !step?.plan.site || isSameSite(site, step.plan.site.parts, frame.changed)) return;
     this.#displacing.push({ step, site });
-    // The run goes on, since two places in the code may take the same step. Changed code may have rewritten it.
-    const problem = `the inner step '${step.plan.fields.name}' may have got the result of another of its name`;
-    if (!frame.changed) this.#execution.warn(`${problem}; ${ADVICE}`, key);
+    // Changed code may have rewritten the step. Two places take the same step if its function and its input are equal.
+    if (frame.changed || (step.plan.fields.digest !== undefined && site[0] === step.plan.site.parts[0])) return;
+    const problem = `the inner step ${key} would get the result of another of its name, since the step around it took another path`;
+    this.#execution.stall(step.outer, key, `${problem}; ${ADVICE}`, step.plan.site.trace);
   }
 
   /** Calls `send` for a new inner `once` step, now or later, unless the run must stall. */

@@ -4,6 +4,7 @@ import { Buffer } from "node:buffer";
 import { fromWire, MeshError, type WireError } from "../errors.ts";
 import { attempt, DEPTH_MAX, isExactNumber, isPlainObject, type Path, refusal } from "../values.ts";
 import type { ErrorClass } from "./definition.ts";
+import { lostClassOf, noteLostClasses, recordedClassesOf } from "./error-classes.ts";
 import { clipped } from "./frames.ts";
 
 const TEXT_MAX = 16_000;
@@ -18,10 +19,6 @@ interface ErrorRecord {
   stack: string;
   fields: unknown;
 }
-
-/** The class that an error had before it was rebuilt as one of its bases. */
-const lostClasses = new WeakMap<object, string>();
-export const lostClassOf = (error: unknown): string | undefined => lostClasses.get(error as object);
 
 /** Plain data stays as it is. Anything else becomes `{"$js": TYPE, "value": ...}`, or is refused. */
 export function pack(value: unknown, what: string, path: Path = []): unknown {
@@ -91,12 +88,7 @@ function packError(error: Error, path: Path): ErrorRecord {
   const names = Object.getOwnPropertyNames(error).filter((name) => name !== "message" && name !== "stack");
   const fields = packFields(error, names, path, new Set([error]));
   const [message, stack] = [clipped(String(error.message), TEXT_MAX), clipped(String(error.stack), TEXT_MAX / 4)];
-  return { classes: classesOf(error), name: clipped(String(error.name), 128), message, stack, fields };
-}
-
-function classesOf(error: object): string[] {
-  const prototype = Object.getPrototypeOf(error);
-  return prototype && prototype !== Object.prototype ? [prototype.constructor.name, ...classesOf(prototype)] : [];
+  return { classes: recordedClassesOf(error), name: clipped(String(error.name), 128), message, stack, fields };
 }
 
 export function unpack(record: unknown, classes: readonly ErrorClass[]): unknown {
@@ -148,7 +140,7 @@ function unpackError(record: ErrorRecord, classes: readonly ErrorClass[]): Error
     define(name, unpack(value, classes), name !== "cause" && name !== "errors");
   }
   if (error.name !== record.name) define("name", record.name, false);
-  if (kind.name !== record.classes[0]) lostClasses.set(error, String(record.classes[0]));
+  if (kind.name !== record.classes[0]) noteLostClasses(error, record.classes);
   return define("stack", record.stack, false);
 }
 
@@ -158,8 +150,7 @@ export function describeError(error: unknown): WireError {
     const shown = Object(error) === error ? JSON.stringify(attempt(() => pack(error, ""), "an object")) : String(error);
     return { code: "handler_error", message: clipped(shown, TEXT_MAX) };
   }
-  const lost = lostClasses.get(error);
-  const type = lost ?? error.constructor.name;
+  const type = lostClassOf(error) ?? error.constructor.name;
   const details = { type, traceback: clipped(String(error.stack), TEXT_MAX) };
   const message = clipped(String(error.message), TEXT_MAX);
   if (error instanceof MeshError) {
@@ -168,12 +159,11 @@ export function describeError(error: unknown): WireError {
     const hint = error.hint && clipped(String(error.hint), 1000);
     return { code: clipped(String(error.code), 128), message, hint, details: { ...details, ...own } };
   }
-  const hint = lost && `to catch it with instanceof after its step, list ${lost} in the agent's \`errors\``;
   // `fetch` says only "fetch failed", and has the reason in its cause.
   const inner: (Error & { code?: unknown }) | undefined = error.cause instanceof Error ? error.cause : undefined;
   const cause = clipped(String(inner?.message || inner?.code || ""), 1000);
   const whole = message.includes(cause) ? message : `${message} (${cause})`;
-  return { code: "handler_error", message: `${error.name === "Error" ? type : error.name}: ${whole}`, hint, details };
+  return { code: "handler_error", message: `${error.name === "Error" ? type : error.name}: ${whole}`, details };
 }
 
 /** Like `describeError`, with what `rebuildError` needs. */

@@ -183,8 +183,9 @@ export class Scope {
     if (signal?.aborted) return Promise.reject(signal.reason);
     const { changed, earlier } = execution.frame;
     request.trace = step?.plan.trace ?? (changed || earlier?.length ? new Error() : undefined);
-    this.#awaited.set(key, request);
     if (this.step) execution.onceGuard.note(request);
+    if (this.isStalled) return this.#unavailable();
+    this.#awaited.set(key, request);
     if (!signal && ["step", "call", "chat", "actor"].includes(type)) this.#fresh.push(key);
     if (this.#passed.has(key)) this.#first.push(request);
     if (execution.journal.ended.has(key) || (this.isLive && this.#held.length === 0)) execution.send(request);

@@ -9,13 +9,14 @@ import { canonical } from "../values.ts";
 import type { Change } from "./changes.ts";
 import { checkClosure } from "./closures.ts";
 import { DerivedKeys } from "./derived-keys.ts";
+import { canRegainClass } from "./error-classes.ts";
 import { clipped, digest, type Fields, type Frame, type Outcome, shortened, type Usage } from "./frames.ts";
 import type { Permit } from "./grant.ts";
 import type { StepTry } from "./host.ts";
 import { checkOptions, count, duration, timeLeft } from "./options.ts";
 import { isOutcomeUnknown } from "./outcomes.ts";
 import { Unawaited } from "./pending.ts";
-import { lostClassOf, pack, rebuildError, recordError, unpack } from "./records.ts";
+import { pack, rebuildError, recordError, unpack } from "./records.ts";
 import type { Schema } from "./schema.ts";
 import { place, Scope } from "./scope.ts";
 import { Site } from "./site.ts";
@@ -174,12 +175,7 @@ export async function takeStep(scope: Scope, first: string, plan: StepPlan): Pro
     const { again, unanswered_step: unanswered } = outcome.error.details ?? {};
     if (unanswered) for (const outer of scope.steps) outer.unanswered.add(String(unanswered));
     const ms = unanswered ? undefined : plan.pauses?.(error, attempt, again as boolean | undefined);
-    if (ms === undefined) {
-      const name = plan.fields.kind === "step" && lostClassOf(error);
-      if (name)
-        execution.warn(`instanceof ${name} is false for a step's error; list ${name} in the agent's \`errors\``);
-      throw execution.blame(error, key);
-    }
+    if (ms === undefined) throw execution.blame(error, key);
     await execution.wait(scope, "sleep", `${first}~${attempt + 1}~wait`, { ms }, signal);
   }
 }
@@ -308,6 +304,7 @@ export class ActiveStep implements StepTry<Scope> {
   #fail(thrown: unknown, permit: Permit, reason?: unknown): void {
     if (this.isOver) return;
     const error = recordError(thrown);
+    this.#checkClass(thrown);
     const [unanswered] = this.unanswered;
     // The error may be that of another step.
     const { unanswered_step: inherited, ...details } = error.details ?? {};
@@ -323,6 +320,14 @@ export class ActiveStep implements StepTry<Scope> {
       // `takeStep` asks the policy again, and gives its error to the function.
     }
     this.#end({ error }, permit, reason);
+  }
+
+  #checkClass(thrown: unknown): void {
+    const { execution } = this.outer;
+    if (this.plan.fields.kind !== "step" || !(thrown instanceof Error) || thrown instanceof DOMException) return;
+    const { name } = thrown.constructor;
+    if (canRegainClass(thrown) || execution.definition.errors?.some((each) => each.name === name)) return;
+    execution.warn(`instanceof ${name} is false for a step's error; list ${name} in the agent's \`errors\``);
   }
 
   #end(outcome: Outcome, permit: Permit, reason?: unknown): void {
