@@ -35,8 +35,19 @@ extension Attempt {
         guard isLimited else { return false }
         // A stored run that has already used a model without a price goes on.
         return self.withHistory { history in
-            !history.steps.values.contains { $0.start.kind == .model && $0.end?.isUnpriced == true }
+            !history.steps.values.contains {
+                $0.start.kind == .model && $0.end?.isUnpriced == true && $0.end?.error?.has(.invalidArgument) != true
+            }
         }
+    }
+
+    /// A worker has called a model whose price it does not know. Throws if a budget would miss that cost.
+    func refuseUnpriced(model: String?) async throws {
+        guard try await self.needsPrice() else { return }
+        throw AgentError(
+            .invalidArgument,
+            "budget.cost cannot count the model '\((model ?? "unknown").prefix(128))', which has no price",
+            hint: "give the worker the model's price, or limit the budget's tokens instead")
     }
 
     /// Counts the step that the command ends, and stops the run if it has exceeded a budget.

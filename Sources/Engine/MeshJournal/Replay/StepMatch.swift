@@ -30,6 +30,8 @@ package enum StepMatch {
             reason = "step \(key) asked \(Self.quoted(asked)), and now asks \(Self.quoted(prompt))"
         } else if !Self.agree(old.digest, start.digest, isChanged: isChanged), !isAccepted || prompt != nil {
             reason = "step \(key) was recorded with a different input"
+        } else if start.needsExactInput, !isChanged, old.copy == nil, Self.hasOtherData(start, than: old) {
+            reason = "step \(key) was recorded with other data, since the replay has run its tasks in another order"
         }
         guard let reason else {
             var warning: String?
@@ -57,6 +59,13 @@ package enum StepMatch {
         guard old != new, old != WorkerFrame.anyDigest, new != WorkerFrame.anyDigest else { return true }
         guard let old = old?.split(separator: "."), let new = new?.split(separator: ".") else { return false }
         return old.first == new.first && (!isChanged || old.count != new.count)
+    }
+
+    /// Covers what a replay in the recorded order need not repeat: a digest's second part, and captured values.
+    private static func hasOtherData(_ start: StepStart, than old: StepStart) -> Bool {
+        if old.digest == WorkerFrame.anyDigest || start.digest == WorkerFrame.anyDigest { return false }
+        if let item = start.item, let recorded = old.item, item != recorded { return true }
+        return !Self.agree(old.digest, start.digest, isChanged: true)
     }
 
     /// Without what a retry reads anew from the clock: a word with a date, a time of day or a timestamp.
@@ -95,6 +104,7 @@ extension StepStart {
             name: frame.name.map { String($0.prefix(Self.lengthsMax.name)) },
             digest: frame.digest.map { String($0.prefix(Self.lengthsMax.digest)) }, action: .worker(work))
         self.earlierDigests = frame.earlier ?? []
+        self.needsExactInput = frame.verify == true
     }
 
     package init(_ frame: WorkerFrame.Chat, key: String) {

@@ -78,6 +78,8 @@ package struct StepStart: Boxable, Sendable {
     package var digest: String?
     /// Not stored: its digest with the id of each earlier run in place of this run's.
     package var earlierDigests: [String] = []
+    /// Not stored: the replay has left the recorded order, so any difference in the input stalls it.
+    package var needsExactInput = false
     /// Not stored: what the step is given, if the node knows it, for the report of a stall.
     package var input: JSONValue?
 

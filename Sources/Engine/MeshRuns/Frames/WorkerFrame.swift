@@ -36,6 +36,8 @@ package enum WorkerFrame: Sendable {
         package var item: String?
         /// Neither `digest` nor `item` shows what the step works on.
         package var hidden: Bool?
+        /// The replay has left the recorded order, so `item` and all of `digest` must equal the recorded ones.
+        package var verify: Bool?
         package var once: Bool?
         /// Its chunks are JSON values.
         package var values: Bool?
@@ -73,6 +75,8 @@ package enum WorkerFrame: Sendable {
         package var changes: JSONValue?
         /// Only of a step: it has read its idempotency key.
         package var keyed: Bool?
+        /// Only of a step: it has called a model whose price the worker does not know.
+        package var unpriced: Bool?
         /// Only of a step that has derived keys for requests: those of the requests that were refused or have failed.
         package var failedRequests: [String]?
         /// Only of the function: its SDK's note on what the JSON of the output lacks.
@@ -97,6 +101,7 @@ package enum WorkerFrame: Sendable {
 
         private enum CodingKeys: String, CodingKey {
             case value, output, error, usage, files, changes, step, location, input, tries, clock, keyed, exact
+            case unpriced
             case next = "continue"
             case failedRequests = "failed_requests"
         }
