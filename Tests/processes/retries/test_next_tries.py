@@ -38,6 +38,9 @@ CASES: dict[str, list[Any]] = {
     "new_ask": ["outcome_unknown", ["a"]],
     "new_call": ["outcome_unknown", ["a"]],
     "new_run": ["outcome_unknown", ["a"]],
+    "new_child": ["outcome_unknown", ["a"]],
+    "new_failed_child": ["outcome_unknown", ["failing"]],
+    "same_child": [1, ["a"]],
     "new_refused": ["outcome_unknown", ["refused"]],
     "new_read": [[3, 4], ["look"] * 4],
     "same_ask": [[1, 2, 3], ["a", "a", "refused"]],
@@ -129,7 +132,7 @@ class NextTries(RetryCase):
             self.assertEqual(self.wait_run(self.start("poll", place))["output"], 2)
 
     def test_a_retry_does_not_repeat_a_call_with_a_new_generated_id(self) -> None:
-        for case in ("new_ask", "new_call"):
+        for case in ("new_ask", "new_call", "new_child"):
             run = self.wait_run(self.start("tried", {"way": "stopping", "case": case}), "failed")
             self.wait_run(self.retry(run)["id"], "failed")
             self.assertEqual(self.books(f"stopping-{case}"), ["a"])

@@ -85,8 +85,11 @@ async def doubtful(tag: str, ctx: Context) -> None:
 
 
 @mesh.agent
-async def booker(entry: Entry) -> int:
-    return happen(entry.tag, entry.item)
+async def booker(entry: Entry, ctx: Context) -> int:
+    number = await ctx.step("book", happen, entry.tag, entry.item, once=True)
+    if entry.item == "failing":
+        raise ValueError("the entry has failed after its booking")
+    return number
 
 
 def print_receipt(tag: str) -> None:
@@ -125,6 +128,15 @@ class Cases:
 
     async def new_run(self) -> Any:
         return await mesh.call(booker, Entry(tag=self.tag))
+
+    async def new_child(self) -> Any:
+        return await self.ctx.call(booker, Entry(tag=self.tag))
+
+    async def new_failed_child(self) -> Any:
+        return await self.ctx.traverse([Entry(tag=self.tag, item="failing")], booker)
+
+    async def same_child(self) -> Any:
+        return await self.ctx.call(booker, entries_of(self.tag)[0])
 
     async def new_refused(self) -> Any:
         await self.ctx.call(self.account.book(Entry(tag=self.tag, item="refused")))

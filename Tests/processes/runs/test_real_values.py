@@ -1,8 +1,14 @@
 """Nobody gets a cut answer, a redacted value or another question's answer in place of the real one."""
 
+import asyncio
+import contextvars
 import json
 import logging
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
+from unittest import mock
+
+from pydantic import BaseModel
 
 from agent_client import apply
 from agent_support import API_KEY, NUMBERS, AgentCase
@@ -11,7 +17,8 @@ from scripted import Call, echo
 from sdk_support import eventually, with_mesh
 
 # isort: split
-from meshnode import AgentMesh, Context, MeshError
+from meshnode import AgentMesh, BlockingContext, Budget, Context, MeshError
+from meshnode._run._prices import ModelUse
 
 logging.getLogger("meshnode").setLevel(logging.CRITICAL)
 
@@ -131,6 +138,83 @@ class RealValues(AgentCase):
 
         await eventually(is_parked)
         await run.resume(answer)
+
+    @with_mesh
+    async def test_a_replay_stalls_on_a_canceled_steps_secret_and_on_other_data(self, mesh: AgentMesh) -> None:
+        self.ask(self.keyed_agent(echo))
+
+        async def log_in(headers: list[str]) -> None:
+            headers.append(API_KEY)
+            await asyncio.Event().wait()
+
+        @mesh.agent
+        async def canceling(ctx: Context) -> bool:
+            headers: list[str] = []
+            task = asyncio.create_task(ctx.step("log in", log_in, headers))
+            while not await ctx.step("look", lambda: bool(headers)):
+                pass
+            task.cancel()
+            await asyncio.wait([task])
+            await ctx.ask_human("Go on?", bool)
+            return headers == [API_KEY]
+
+        @mesh.agent
+        def racing(ctx: BlockingContext) -> int:
+            with ThreadPoolExecutor() as pool:
+                jobs = [pool.submit(contextvars.copy_context().run, ctx.step, "load", int, each) for each in (1, 2)]
+            winner = jobs[ctx.attempt > 1].result()  # As if another job had ended first.
+            ctx.step("notify", lambda: winner)
+            ctx.ask_human("Go on?", bool)
+            return winner
+
+        async def check(agent: Any, reason: str) -> None:
+            await self.answer_when_parked(run := await mesh.start(agent), True)
+
+            async def has_stopped() -> bool:
+                return bool((info := await run.get()).stalled or info.ended)
+
+            await eventually(has_stopped)
+            self.assertIn(reason, str((await run.get()).stalled))
+
+        async with mesh:
+            await asyncio.gather(check(canceling, "put a secret"), check(racing, "notify#0 was recorded with other"))
+
+    @with_mesh
+    async def test_a_limit_on_cost_refuses_a_workers_model_without_a_price(self, mesh: AgentMesh) -> None:
+        @mesh.agent
+        async def thinking(ctx: Context) -> list[str]:
+            async def think() -> str:
+                ModelUse("homemade", 10, 10).report(ctx, None)
+                return "thought"
+
+            return [await ctx.step("think", think)]
+
+        @mesh.agent
+        async def delegating(ctx: Context) -> list[str]:
+            return await ctx.call(thinking)
+
+        async with mesh:
+            self.assertEqual(await mesh.call(delegating, budget=Budget(tokens=100)), ["thought"])
+            with self.assertRaisesRegex(MeshError, "budget.cost cannot count the model 'homemade'"):
+                await mesh.call(delegating, budget=Budget(cost=1))
+
+    @with_mesh
+    async def test_a_start_without_the_inputs_note_is_repeated_with_it(self, mesh: AgentMesh) -> None:
+        """A step that the SDK of 0.7.0 has begun sends its request again, under the same key."""
+
+        class Meeting(BaseModel):
+            topic: str = "none"
+
+        @mesh.agent
+        async def plan(meeting: Meeting, ctx: Context) -> str:
+            return ctx.run_id
+
+        async with mesh:
+            first = await mesh.call(plan, Meeting().model_dump(), idempotency_key="noted")
+            with mock.patch.object(mesh._transport, "request", wraps=mesh._transport.request) as request:
+                self.assertEqual(await mesh.call(plan, Meeting(), idempotency_key="noted"), first)
+        bodies = [call.args[2] for call in request.call_args_list if call.args[0] == "POST"]
+        self.assertEqual([b"$exact" in body for body in bodies], [True, False])
 
     @with_mesh
     async def test_an_answer_does_not_move_to_another_date(self, mesh: AgentMesh) -> None:

@@ -159,7 +159,7 @@ def key_for(
     try:
         yield keys.key(request, number)
     except MeshError as error:
-        if isinstance(body, GeneratedBody) and isinstance(error, Conflict) and _OTHER_BODY.search(error.message):
+        if isinstance(body, GeneratedBody) and has_other_body(error):
             keys.give_back(request, number)
             raise _regenerated(f"the request to {path}") from None
         # If the code asks again under a new key, a replay could be accepted under this one, and repeat the effect.
@@ -171,12 +171,13 @@ def key_for(
 
 
 @contextlib.contextmanager
-def sending_once(what: str, body: bytes) -> Iterator[None]:
-    """Surrounds a context's call of an actor, which a node recognizes in a step's next try only by equal arguments.
+def sending_once(what: str, body: bytes, of_node: DerivedKeys | None, *, is_child: bool = False) -> Iterator[None]:
+    """Surrounds a context's call of an actor or a child, which a node recognizes in a next try only by equal arguments.
 
-    Its marks reach that try among the failed keys: one for its number, and one for its generated values.
+    Its marks reach that try among the failed keys: one for its number, and one for its generated values. A child keeps
+    them if it fails, since it may have had effects before. `of_node` serves the tries of a graph's node.
     """
-    keys = current_keys.get()
+    keys = current_keys.get() or of_node
     if not isinstance(body, GeneratedBody) or keys is None or keys.sent is None or not keys.is_open:
         yield
         return
@@ -193,11 +194,16 @@ def sending_once(what: str, body: bytes) -> Iterator[None]:
     try:
         yield
     except MeshError as error:
-        if error.code != "outcome_unknown" and error.details.get("outcome") != "unknown":
+        if not is_child and error.code != "outcome_unknown" and error.details.get("outcome") != "unknown":
             keys.give_back(request, number)
             with contextlib.suppress(ValueError):
                 keys.sent.failed.remove(place[:_FAILED_KEY_LENGTH])
         raise
+
+
+def has_other_body(error: MeshError) -> bool:
+    """Whether the node has refused a request because its idempotency key belongs to another."""
+    return isinstance(error, Conflict) and _OTHER_BODY.search(error.message) is not None
 
 
 def _regenerated(what: str) -> OutcomeUnknown:
@@ -229,7 +235,11 @@ def has_failed_earlier(run: str | None = None) -> bool:
 
 
 def _request(path: str, delay: str, body: bytes) -> str:
-    return digest(path, delay, body.stable if isinstance(body, GeneratedBody) else body)
+    return digest(path, delay, stable_part(body))
+
+
+def stable_part(body: bytes) -> bytes:
+    return body.stable if isinstance(body, GeneratedBody) else body
 
 
 def _mark(run: str) -> str:

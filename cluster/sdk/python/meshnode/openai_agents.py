@@ -24,6 +24,7 @@ from pydantic import TypeAdapter
 from ._changes._data import entries, is_secret, reader_of
 from ._run._context import BlockingContext, Context, current_context
 from ._run._jobs import thread_call
+from ._run._prices import ModelUse
 from ._run._scope import Scope, current_scope
 from ._run._steps import note_input, run_step, run_tool
 from ._threads import block, current_observer, setting
@@ -275,7 +276,9 @@ class _Model(_Proxy):
         if usage is not None:
             name = getattr(self._inner, "model", None)
             model = name if isinstance(name, str) else None
-            self._recording.context.report_usage(usage.input_tokens or 0, usage.output_tokens or 0, model=model)
+            cached = getattr(usage.input_tokens_details, "cached_tokens", None) or 0
+            use = ModelUse(model, usage.input_tokens or 0, usage.output_tokens or 0, cached)
+            use.report(self._recording.context, use.listed_cost())
 
 
 class _Event(openai.BaseModel):

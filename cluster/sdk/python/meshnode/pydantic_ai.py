@@ -15,6 +15,7 @@ from ._changes._tracked import TrackedCoroutine
 from ._changes._tracker import Tracker
 from ._run._context import Context, current_context
 from ._run._jobs import thread_call
+from ._run._prices import ModelUse
 from ._run._scope import current_scope
 from ._run._steps import current_step, note_input, tool_fields
 from ._run._tasks import looks_through
@@ -253,7 +254,8 @@ def _report_usage(ctx: Context, response: ModelResponse) -> None:
     if cost is None:
         with contextlib.suppress(LookupError, ValueError):  # The model has no known price.
             cost = response.cost().total_price
-    ctx.report_usage(response.usage.input_tokens, response.usage.output_tokens, float(cost or 0), response.model_name)
+    use = ModelUse(response.model_name, response.usage.input_tokens, response.usage.output_tokens)
+    use.report(ctx, None if cost is None else float(cost))
 
 
 def _streaming(listener: EventStreamHandler[Any] | None) -> EventStreamHandler[Any]:

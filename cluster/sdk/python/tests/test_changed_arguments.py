@@ -359,7 +359,7 @@ async def test_a_step_that_parks_changes_data_once_or_says_so(
         assert (info.output, info.warnings) == (expected, [])
     else:
         assert "could not be taken back" in str(info.warnings), info.output
-        assert info.status == ("failed" if kind is Mesh else "completed")
+        assert info.status == "failed"
 
 
 async def test_buffers_are_restored_in_place() -> None:
@@ -427,3 +427,63 @@ async def test_a_thread_without_the_context_is_told_how_to_get_it(mesh: AgentMes
     async with FakeNode(mesh):
         with pytest.raises(MeshError, match="copy_context"):
             await mesh.call(agent)
+
+
+@pytest.mark.fake_only("it changes the journal as a node's redaction does")
+@pytest.mark.parametrize("value", ["key=hunter2-hunter2", "key=[redacted]"])
+async def test_a_placeholder_does_not_replace_what_a_canceled_step_has_changed(value: str) -> None:
+    seen = []
+
+    @(mesh := Mesh()).agent
+    async def job(ctx: Context) -> None:
+        async def log_in(settings: dict[str, str]) -> None:
+            settings["header"] = value
+            await asyncio.Event().wait()
+
+        settings: dict[str, str] = {}
+        task = asyncio.create_task(ctx.step("log in", log_in, settings))
+        while not await ctx.step("look", lambda: bool(settings)):
+            pass
+        task.cancel()
+        await asyncio.wait([task])
+        seen.append(settings["header"])
+        await ctx.ask("Go on?")
+
+    async with FakeNode(mesh) as node:
+        await (run := await mesh.start(job)).wait()
+        for data in (event.get("data") for events in node.runs[run.id].order.notes for event in events):
+            if isinstance(data, dict) and "changes" in data:
+                data["changes"] = data["changes"].replace("hunter2-hunter2", "[redacted]")
+        node.runs[run.id].interrupt()
+        await run.resume("yes")
+        error = (await run.wait()).error
+    if "hunter2" in value:
+        assert seen == [value] and "put a secret into its arguments" in str(error)
+    else:
+        assert (seen, error) == ([value] * 2, None)
+
+
+@pytest.mark.parametrize("is_fresh", [False, True])
+async def test_a_once_step_that_the_next_try_keeps_has_changed_its_object_once(is_fresh: bool) -> None:
+    class Till:
+        def __init__(self) -> None:
+            self.paid: list[str] = []
+
+        def pay(self, item: str) -> None:
+            self.paid.append(item)
+
+    @(mesh := Mesh()).agent
+    async def job(ctx: Context) -> list[str]:
+        async def order() -> list[str]:
+            till = Till() if is_fresh else shared
+            await ctx.step("pay", till.pay, "tea", once=True)
+            if failures:
+                raise failures.pop()
+            return till.paid
+
+        shared = Till()
+        return await ctx.step("order", order, retry=Retry(2, delay=0))
+
+    failures = [OSError()]
+    async with FakeNode(mesh):
+        assert await mesh.call(job) == ["tea"]

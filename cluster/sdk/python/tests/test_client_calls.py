@@ -6,6 +6,7 @@ import itertools
 import threading
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
+from multiprocessing.pool import ThreadPool
 from typing import Any
 
 import pytest
@@ -220,6 +221,51 @@ async def test_a_call_from_a_bare_thread_has_one_effect(mesh: Mesh, log: list[An
     async with FakeNode(mesh) as node:
         await replayed(mesh, node, "order")
         assert log == ["ask"]
+
+
+LIBRARY = """
+import threading
+
+def in_background(function):
+    def run():
+        function()
+
+    thread = threading.Thread(target=run)
+    thread.start()
+    thread.join()
+"""
+
+
+async def test_a_call_from_a_thread_that_a_library_starts_for_it_has_one_effect(mesh: Mesh, log: list[Any]) -> None:
+    library: dict[str, Any] = {"__name__": "library"}
+    exec(compile(LIBRARY, "/site-packages/library.py", "exec"), library)
+
+    @mesh.agent
+    def order(ctx: BlockingContext) -> None:
+        with SyncClient(mesh.url) as client:
+            library["in_background"](lambda: client.ask("/log/a", "ask"))
+        ctx.ask_human("Ship it?", bool)
+
+    async with FakeNode(mesh) as node:
+        await replayed(mesh, node, "order")
+        assert log == ["ask"]
+
+
+@pytest.mark.parametrize("in_step", [False, True])
+async def test_a_call_from_the_pool_of_a_library_needs_a_step(mesh: Mesh, log: list[Any], in_step: bool) -> None:
+    @mesh.agent
+    def order(ctx: BlockingContext) -> None:
+        with SyncClient(mesh.url) as client, ThreadPool(1) as pool:
+
+            def send() -> None:
+                pool.map(lambda message: client.ask("/log/a", message), ["ask"])
+
+            ctx.step("send", send) if in_step else send()
+
+    async with FakeNode(mesh):
+        info = await (await mesh.start(order)).wait()
+    assert log == ["ask"] * in_step
+    assert ("a thread that a library has started" in str(info.error)) != in_step
 
 
 async def test_a_thread_that_outlives_its_run_still_sends(mesh: Mesh) -> None:

@@ -55,7 +55,9 @@ async def test_a_once_step_does_not_execute_again_when_a_library_renames_its_tas
 
     run = await replayed(function, f"old.0/{inside}charge#0", moment)
     assert charged == ["card"]
-    assert f"where the journal has step old.0/{inside}charge#0; it is marked 'once'" in run.error["message"]
+    assert f"where the journal has step old.0/{inside}charge#0" in run.error["message"]
+    # The order of the journal already stops a replay that passes over an outcome.
+    assert ("it is marked 'once'" in run.error["message"]) == (moment == "unrecorded" or bool(inside))
 
 
 async def test_a_step_inside_one_with_a_long_key_is_no_rival_of_a_later_once_step():
@@ -198,3 +200,34 @@ async def test_a_run_without_tasks_writes_no_note(mesh):
     async with FakeNode(mesh) as node:
         await mesh.call(job)
     assert "note" not in [frame["type"] for _, frame in node.frames]
+
+
+async def test_a_replay_that_waits_for_its_outcomes_in_another_order_stalls(monkeypatch):
+    monkeypatch.setattr(_watchdog, "_DEADLINE_SECONDS", 0.2)
+    seen = []
+
+    async def function(ctx):
+        async def take(name, is_first):
+            if not is_first:
+                await first.wait()
+            await ctx.step(name, int)
+            seen.append(name)
+            first.set()
+
+        first = asyncio.Event()
+        await asyncio.gather(take("a", ctx.attempt == 1), take("b", ctx.attempt > 1))
+
+    run = await replayed(function)
+    assert seen == ["a", "b"]
+    assert "where the journal has step 0/a#0" in run.error["message"]
+
+
+async def test_threads_that_race_do_not_give_a_step_the_result_for_other_data():
+    def work(ctx):
+        with ThreadPoolExecutor() as pool:
+            jobs = [pool.submit(contextvars.copy_context().run, ctx.step, "load", int, number) for number in range(2)]
+        winner = jobs[ctx.attempt - 1].result()  # As if another job had ended first.
+        ctx.step("notify", lambda: winner)
+
+    run = await replayed(lambda ctx: asyncio.to_thread(work, ctx.blocking))
+    assert run.error["code"] == "diverged" and "notify#0" in run.error["message"]

@@ -104,14 +104,6 @@ async def after_failed_step(program):
             await program.step(number)
 
 
-async def several_cleanups(program):
-    try:
-        await program.io(0)
-    except INTERRUPTS:
-        for number in range(3):
-            await program.step(number)
-
-
 async def after_handled_interrupt(program):
     """Like an HTTP client that cancels its own tasks, but only when it opens a connection."""
     with contextlib.suppress(*INTERRUPTS):
@@ -171,9 +163,9 @@ async def trials(function, source, positions, keys, moments=("unrecorded", "afte
         (in_tasks, "cancel", ["0/x#0", "1/x#0"]),
     ],
 )
-async def test_a_cancel_at_another_await_repeats_no_effect_and_swaps_no_result_in_silence(function, source, keys):
+async def test_a_cancel_at_another_await_repeats_no_effect_and_swaps_no_result(function, source, keys):
     results = await trials(function, source, itertools.product([0, 1], repeat=2), keys)
-    assert all("the result of another" in str(run.warnings) for run, swaps in results if swaps)
+    assert not any(swaps for _, swaps in results)
     assert any(run.error for run, _ in results)
 
 
@@ -181,7 +173,7 @@ async def test_a_cancel_at_another_await_repeats_no_effect_and_swaps_no_result_i
 @pytest.mark.parametrize("function", [with_own_name, same_call_twice])
 async def test_the_same_step_replays_on_either_side_of_the_cancel(function):
     for run, _ in await trials(function, "cancel", [(0, NEVER), (NEVER, 0)], ["x#0"]):
-        assert (run.error, run.attempts) == (None, 2)
+        assert (run.error, run.warnings, run.attempts) == (None, [], 2)
 
 
 @crashes
@@ -204,22 +196,21 @@ async def test_the_cause_of_a_recorded_failure_does_not_affect_later_steps():
 
 
 @crashes
-async def test_a_run_continues_if_a_worker_without_marks_took_its_first_cleanup_step(monkeypatch):
-    event = _cleanups.unpositioned
+async def test_a_cleanup_step_does_not_get_the_result_of_a_plain_step():
+    async def plain(program):
+        try:
+            await program.io(0)
+            await program.ctx.step("x", lambda: effect("work"))
+        except INTERRUPTS:
+            program.swaps.append(await program.ctx.step("x", lambda: effect("refund")))
 
-    def without_first_mark(kind, fields):
-        return event("unknown" if fields["key"].endswith("x#0") else kind, fields)
-
-    monkeypatch.setattr(_cleanups, "unpositioned", without_first_mark)
-    [(run, _)] = await trials(several_cleanups, "cancel", [(0, 0)], ["x#1"], ["after"])
-    assert (run.error, run.attempts, EFFECTS) == (None, 2, [0, 1, 2])
+    [(run, swaps)] = await trials(plain, "cancel", [(NEVER, 0)], ["x#0"], ["after"])
+    assert (swaps, run.error["code"]) == ([], "diverged")
 
 
 @crashes
-async def test_without_marks_a_run_continues_and_the_search_finds_the_repeated_effect(monkeypatch):
-    monkeypatch.setattr(_cleanups, "CLEANUP", "unknown")
-    [(run, _)] = await trials(in_except, "cancel", [(1, 1)], ["x#1"], ["after"])
-    assert (run.error, run.attempts) == (None, 2)
+async def test_without_the_comparison_of_marks_the_search_finds_the_repeated_effect(monkeypatch):
+    monkeypatch.setattr(_cleanups, "_call", lambda *_: "")
     with pytest.raises(AssertionError):
         await trials(in_except, "cancel", [(0, 1)], ["x#0"], ["after"])
     assert EFFECTS == ["refund", "refund"]

@@ -1,12 +1,15 @@
 """The next try of a node's `RetryPolicy` repeats no effect."""
 
 import asyncio
+import contextlib
+import uuid
 from collections.abc import Iterator
 from typing import Any
 
 import pytest
 from langgraph.graph import START, StateGraph
-from langgraph.types import RetryPolicy
+from langgraph.types import RetryPolicy, interrupt
+from pydantic import BaseModel, Field
 
 from graph_support import Log
 from meshnode import AgentMesh, BlockingContext, Context, MeshError
@@ -154,3 +157,57 @@ async def test_a_request_with_a_new_key_of_its_own_is_new(mesh: AgentMesh, saver
     async with FakeNode(mesh):
         await mesh.call(order)
     assert answers == [0, 1, 2]
+
+
+@pytest.mark.parametrize("way", ["child", "actor", "request"])
+async def test_the_next_try_does_not_send_a_new_generated_id(mesh: AgentMesh, saver: MeshSaver, way: str) -> None:
+    booked: list[Any] = []
+
+    class Entry(BaseModel):
+        id: uuid.UUID = Field(default_factory=uuid.uuid4)
+
+    @mesh.agent
+    async def book(entry: dict[str, str]) -> None:
+        booked.append(entry)
+
+    @mesh.actor("/books/{key}")
+    class Books:
+        async def on_receive(self, entry: dict[str, str]) -> None:
+            booked.append(entry)
+
+    @mesh.agent
+    async def order(ctx: Context) -> None:
+        async def work(_: Log) -> None:
+            send: Any = mesh.ask if way == "request" else ctx.call
+            await send("book" if way == "child" else "/books/a", Entry())
+            raise OSError
+
+        await graph_of(work, saver).ainvoke({"log": []})
+
+    async with FakeNode(mesh):
+        with pytest.raises(MeshError, match="other generated defaults"):
+            await mesh.call(order)
+    assert len(booked) == 1
+
+
+async def test_a_cancel_undoes_the_steps_of_every_try(mesh: AgentMesh, saver: MeshSaver) -> None:
+    names, undone = ["seat", "room"], list[str]()
+
+    @mesh.agent
+    async def trip(ctx: Context) -> None:
+        async def work(_: Log) -> None:
+            for name in "seat", "room", "car":
+                await ctx.with_options(undo=lambda result: undone.append(result)).step(name, str, name, once=True)
+                with contextlib.suppress(ValueError):
+                    names.remove(name)
+                    raise OSError
+            interrupt("Go on?")
+
+        await graph_of(work, saver).ainvoke({"log": []})
+
+    async with FakeNode(mesh):
+        run = await mesh.start(trip)
+        assert (await run.wait()).questions
+        await run.cancel()
+        assert (await run.wait()).status == "canceled"
+    assert undone == ["car", "room", "seat"]

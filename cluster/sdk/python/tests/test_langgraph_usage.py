@@ -21,12 +21,14 @@ TOKENS = 51
 
 class Model(BaseChatModel):
     calls: int = 0
+    model: str = "homemade"
     _llm_type = property(lambda _: "scripted")
 
     def _generate(self, *_: Any, **__: Any) -> ChatResult:
         self.calls += 1
         usage: Any = {"input_tokens": 10, "output_tokens": 41, "total_tokens": TOKENS}
-        return ChatResult(generations=[ChatGeneration(message=AIMessage("Hi", usage_metadata=usage))])
+        message = AIMessage("Hi", usage_metadata=usage, response_metadata={"model_name": self.model})
+        return ChatResult(generations=[ChatGeneration(message=message)])
 
 
 @pytest.fixture
@@ -119,3 +121,31 @@ async def test_a_budget_stops_a_graph_that_loops(mesh: AgentMesh, saver: MeshSav
         with pytest.raises(MeshError) as raised:
             await asyncio.wait_for(mesh.call(job, budget=Budget(tokens=2 * TOKENS + 1)), 30)
     assert (raised.value.code, model.calls) == ("budget_exceeded", 3)
+
+
+@pytest.mark.parametrize(
+    ("options", "limit", "code", "calls"),
+    [
+        ({"model": "gpt-4o"}, 0.001, "budget_exceeded", 3),
+        ({"metadata": {"meshnode_price": {"input": 100, "output": 1000}}}, 0.05, "budget_exceeded", 2),
+        ({"metadata": {"meshnode_price": {"input": 0, "output": 0}}}, 0.05, None, 4),
+        ({"metadata": {"meshnode_price": {"in": 1, "output": 1}}}, None, "handler_error", 0),
+        ({}, 0.05, "invalid_input", 1),
+        ({}, None, None, 4),
+    ],
+)
+async def test_a_limit_on_cost_counts_a_model_or_refuses_it(
+    mesh: AgentMesh, saver: MeshSaver, options: dict[str, Any], limit: float | None, code: str | None, calls: int
+) -> None:
+    model = Model(**options)
+
+    async def think(state: MessagesState) -> None:
+        await model.ainvoke("more")
+
+    @mesh.agent
+    async def job(ctx: Context) -> None:
+        await chain(*[think] * 4, saver=saver).ainvoke({"messages": []})
+
+    async with FakeNode(mesh):
+        info = await (await mesh.start(job, budget=Budget(cost=limit))).wait()
+    assert (info.error and info.error["code"], model.calls) == (code, calls)

@@ -178,11 +178,13 @@ def test_another_version_of_the_sdk_is_refused(monkeypatch: pytest.MonkeyPatch, 
 
 
 async def test_a_replay_has_what_tools_changed_in_the_context(mesh: AgentMesh) -> None:
+    login = {"user": "ann"}
+
     @function_tool
     async def confirm(wrapper: RunContextWrapper[Any]) -> str:
         wrapper.context["log"].append("asking")
         wrapper.context["log"].append(await wrapper.context["ctx"].ask_human("Sure?"))
-        wrapper.context["login"] = {"user": "ann", "password": "hunter2"}
+        wrapper.context["login"] = dict(login)
         return "confirmed"
 
     @function_tool(failure_error_function=None)
@@ -203,6 +205,7 @@ async def test_a_replay_has_what_tools_changed_in_the_context(mesh: AgentMesh) -
 
         for trial in await crash_at_every_step(mesh, job, answer=lambda _: "yes"):
             assert trial.output == [["asking", "yes", "failing"], False], trial
+        login["password"] = "hunter2"  # It is not recorded, so a replay would stall.
         async with FakeNode(mesh) as node:
             run = await mesh.start(job)
             await run.wait()

@@ -276,7 +276,8 @@ async def test_a_replay_has_what_tools_changed_in_deps(mesh: AgentMesh, handler:
 
     def weather(run: RunContext[Trip], city: str) -> str:
         run.deps.cities.append(city)
-        run.deps.api_key = "hunter2"
+        if has_secret:
+            run.deps.api_key = "hunter2"
         if city == "Rome":
             raise ModelRetry("no data")
         return "dry"
@@ -299,8 +300,10 @@ async def test_a_replay_has_what_tools_changed_in_deps(mesh: AgentMesh, handler:
         agent.run_sync("Hi", deps=(trip := Trip()))
         return sorted(trip.cities)
 
+    has_secret = False
     for trial in await crash_at_every_step(mesh, handler):
         assert trial.output == ["Oslo", "Rome"], trial
+    has_secret = True  # It is not recorded, so a replay would stall.
     async with FakeNode(mesh) as node:
         await mesh.call(handler)
         assert "hunter2" not in str(node.frames)

@@ -162,6 +162,24 @@ async def test_jitter_before_a_lock_is_a_warning():
     assert "waited for a lock" in run.warnings[0].message
 
 
+async def test_jitter_before_a_lock_stalls_a_step_that_has_captured_the_order():
+    async def jitter(ctx):
+        async def branch(number):
+            await asyncio.sleep(0.02 if number == ctx.attempt else 0)
+            async with lock:
+                numbers.append(await ctx.step("a", int, number))
+
+        lock, numbers = asyncio.Lock(), []
+        await asyncio.gather(branch(1), branch(2))
+        winner = numbers[0]
+        await ctx.step("notify", lambda: winner)
+        return winner
+
+    run, seen = await replayed(jitter)
+    assert seen == [2]
+    assert run.error["code"] == "diverged" and "notify#0" in run.error["message"]
+
+
 async def test_a_replay_that_never_reaches_its_step_stalls():
     async def stuck(ctx):
         async def first():

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter, defaultdict, deque
-from collections.abc import Collection
+from collections.abc import Collection, MutableMapping
 from typing import Any
 
 from ._buffers import is_buffer
@@ -18,7 +18,7 @@ Fields = dict[str, Any]
 
 
 class Replayer:
-    def __init__(self, ledger: Ledger, step: Author, record: Fields, applied: dict[str, Any]) -> None:
+    def __init__(self, ledger: Ledger, step: Author, record: Fields, applied: MutableMapping[str, Any]) -> None:
         """`applied` has the targets of the edits that other records have brought, by the ids of these.
 
         It also has the keys of the steps that were replayed.
@@ -57,7 +57,7 @@ class Replayer:
             for key in map(self._objects.value, order):
                 if key in target:
                     target[key] = target.pop(key)
-        self._applied |= self._ids
+        self._applied.update(self._ids)
         return is_complete
 
     def _fresh(self, target: Any, origins: list[Fields]) -> list[Fields]:

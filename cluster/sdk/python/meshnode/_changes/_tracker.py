@@ -9,6 +9,7 @@ import json
 import math
 import sys
 import time
+from collections import ChainMap
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
@@ -40,6 +41,8 @@ class _Shared:
     is_stopped: Callable[[], bool]
     executing: list[Tracker] = dataclasses.field(default_factory=list)
     applied: dict[str, Any] = dataclasses.field(default_factory=dict)
+    made: dict[str, Any] = dataclasses.field(default_factory=dict)
+    """Like `applied`, for the edits of steps whose records a further try may get."""
     loans: list[Loan] = dataclasses.field(default_factory=list)
     changed: dict[str, dict[int, Any]] = dataclasses.field(default_factory=dict)
     """For a step that this execution may ask for again, the objects that have its changes already, by id."""
@@ -198,6 +201,11 @@ class Tracker:
             self._shared.warn(step.key, f"a replay will not have the attributes that step {step.key} gave a {name}")
         return {"changes": text} if text else {}
 
+    def keep_edits(self) -> None:
+        """Call it after `record`. A further try then does not repeat the edits on the objects that have them."""
+        name = self._ledger.name
+        self._shared.made.update((f"{name}.{each.number}", each.container.value) for each in self._author.recorded)
+
     def replay(self, text: str) -> None:
         """Raises `InvalidOutput` if the record does not fit today's classes."""
         ledger, step = self._ledger, self._author
@@ -205,7 +213,7 @@ class Tracker:
             ledger.expand_tables()
             ledger.look(step.places)
             try:
-                replayer = Replayer(ledger, step, json.loads(text), self._shared.applied)
+                replayer = Replayer(ledger, step, json.loads(text), ChainMap(self._shared.applied, self._shared.made))
                 is_complete = replayer.apply(skipping=self._shared.changed.get(step.key, {}))
             except (LookupError, TypeError, ValueError, AttributeError) as error:
                 hint = (

@@ -13,7 +13,7 @@ from urllib.parse import quote
 
 from .. import _tracing
 from .._actors._calls import ActorCall, refuse_in_method, take_message
-from .._derived_keys import has_failed_earlier, key_for, marking_generated, on_failure
+from .._derived_keys import has_failed_earlier, has_other_body, key_for, marking_generated, on_failure
 from .._errors import Conflict, InvalidInput, InvalidOutput, InvocationMismatch, MeshError, MeshTimeout
 from .._network._address import find_nodes
 from .._network._http import Deadline, GaveUp, Response, ServerEvent, Transport, segment
@@ -513,7 +513,7 @@ def _check_delivery(delivery: Delivery, idempotency_key: str | None) -> None:
 
 
 def _is_key_taken(error: Conflict) -> bool:
-    return error._accepted != "yes" and "idempotency key" in error.message.lower()
+    return not error._is_refusal and has_other_body(error)
 
 
 def _headers(delivery: Delivery, idempotency_key: str | None, prefix: str = "") -> dict[str, str]:

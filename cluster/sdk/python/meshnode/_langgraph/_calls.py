@@ -31,6 +31,7 @@ from ._approvals import approval_in
 from ._notes import GraphNotes
 from ._questions import Breakpoint, breakpoints, has_breakpoints
 from ._steps import Managed, managed_scope
+from ._tries import later_tries
 from ._undo import PastSaver, Route
 
 _MARKER = "meshnode_call"
@@ -145,6 +146,8 @@ class GraphCall:
             if start is not None and undo.missing_below(self._scope.prefix):
                 await invoke(self._mark_undone, *start[1:])
             for prefix, route in self._routes.items():
+                for number in reversed(later_tries(undo.missing_below(prefix), prefix)):
+                    await undo.collect(f"{prefix}try.{number}/", functools.partial(self._revisit, route, is_async))
                 await undo.collect(prefix, functools.partial(self._revisit, route, is_async))
             if not self._has_ended and not undo.missing_below(self._scope.prefix):
                 await self._execution.suspend()
@@ -248,6 +251,8 @@ class GraphCall:
         """Records the final chunks, or records and raises the error."""
         if not self._has_ended:
             self._has_ended = True
+            if self._notes is not None:
+                await self._notes.files.record_rest()
             if await self._step(error) is not None and self._owns_thread:
                 await self._delete_thread()
 

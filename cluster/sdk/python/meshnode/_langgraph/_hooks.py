@@ -80,7 +80,7 @@ def install(saver: type) -> None:
         return _astream(context, self, functools.partial(astream, self), input, config, options)
 
     def run_task(task: Any, *arguments: Any, **options: Any) -> Any:
-        with _scope_of(task) as asking, _watching_files() as recorder:
+        with _scope_of(task) as asking, _watching_files(task) as recorder:
             try:
                 result = run(_with_tries(task, *arguments, **options), *arguments, **options)
                 if recording := recorder():
@@ -90,12 +90,16 @@ def install(saver: type) -> None:
                 if asking is not None:
                     block(asking.execution.loop, functools.partial(asking.note, interrupt))
                 raise
+            except Exception:
+                if recording := recorder():
+                    block(*recording)
+                raise
             finally:
                 if (meter := current_meter.get()) and meter.unrecorded:
                     block(meter.loop, meter.record)
 
     async def arun_managed(task: Any, *arguments: Any, **options: Any) -> Any:
-        with _scope_of(task) as asking, _watching_files() as recorder:
+        with _scope_of(task) as asking, _watching_files(task) as recorder:
             try:
                 result = await arun(_with_tries(task, *arguments, **options), *arguments, **options)
                 if recording := recorder():
@@ -104,6 +108,10 @@ def install(saver: type) -> None:
             except GraphInterrupt as interrupt:
                 if asking is not None:
                     await on_loop(asking.execution.loop, functools.partial(asking.note, interrupt))
+                raise
+            except Exception:
+                if recording := recorder():
+                    await on_loop(*recording)
                 raise
             finally:
                 if (meter := current_meter.get()) and meter.unrecorded:
@@ -228,7 +236,7 @@ async def _is_new(context: Context, prefix: str) -> bool:
 
 
 @contextlib.contextmanager
-def _watching_files() -> Iterator[Callable[[], _Recording | None]]:
+def _watching_files(task: Any) -> Iterator[Callable[[], _Recording | None]]:
     """Surrounds a node. The yielded function tells whether a step must record its files, and how."""
     managed, context = managed_scope.get(), current_context.get()
     # Shared files are stored at once.
@@ -236,16 +244,17 @@ def _watching_files() -> Iterator[Callable[[], _Recording | None]]:
         yield lambda: None
         return
     files, loop = managed.notes.files, context._execution.loop
-    with files.watching() as changed:
+    # Another call of the graph continues the task under its id. Without a checkpoint, only its place stays the same.
+    with files.watching((task.id, context._scope().prefix)) as changed:
         yield lambda: (loop, functools.partial(files.record, changed)) if files.needs_record(changed) else None
 
 
 def _with_tries(task: Any, retry_policy: Any = None, *_: Any, **__: Any) -> Any:
     """Call it in the task's scope. `retry_policy` is that of the whole graph."""
-    context, scope = current_context.get(), current_scope.get()
-    if not (task.retry_policy or retry_policy) or managed_scope.get() is None or context is None or scope is None:
+    context, scope, managed = current_context.get(), current_scope.get(), managed_scope.get()
+    if not (task.retry_policy or retry_policy) or managed is None or context is None or scope is None:
         return task
-    return dataclasses.replace(task, proc=TriedNode(task.proc, context._execution, scope))
+    return dataclasses.replace(task, proc=TriedNode(task.proc, context._execution, scope, managed.notes))
 
 
 class _Asking(NamedTuple):

@@ -19,6 +19,7 @@ from langgraph.version import __version__
 
 from .._run._jobs import job_name
 from .._run._scope import Scope, current_scope
+from ._tries import LATER_TRY
 
 RESUME = "__resume__"
 _SCRATCHPAD, _SENT = _constants.CONFIG_KEY_SCRATCHPAD, _constants.CONFIG_KEY_RESUME_MAP
@@ -88,6 +89,7 @@ class Answers:
 
     def _asker(self) -> str:
         branch = (current_scope.get() or self._scope).prefix.removeprefix(self._scope.prefix)
+        branch = LATER_TRY.sub("", branch)
         if sys.version_info >= (3, 11):  # The node's own task has another number in each try of a `RetryPolicy`.
             branch = _NODE_TASK.sub("", branch)
         metadata = (var_child_runnable_config.get() or {}).get("metadata") or {}

@@ -45,6 +45,7 @@ class ActorMethods(CurrentRun):
     def _post(self, actor: object, message: Any, fields: dict[str, Any], convert: Callable[[Any], Any]) -> Pending[Any]:
         scope = self._scope()
         key, steps = scope.key(fields["name"]), scope.steps()
+        keys = scope.tries.keys if scope.tries else None
         if isinstance(actor, ActorCall):
             body = actor._generated or b""
         else:
@@ -53,7 +54,7 @@ class ActorMethods(CurrentRun):
         async def post() -> Any:
             if isinstance(actor, ActorCall) and actor._loss is not None and not await self._execution.has_begun(key):
                 actor._refuse_loss()
-            with sending_once(f"{fields.get('method', 'a message')} to {fields['path']}", body):
+            with sending_once(f"{fields.get('method', 'a message')} to {fields['path']}", body, keys):
                 return await self._wait("actor", key, fields, convert, steps)
 
         return post()

@@ -73,7 +73,7 @@ async def cancel_step(
         if key in order.unanswered:
             execution.loop.call_later(_POLL_SECONDS, order.happen, CANCEL, key, happen)
         else:
-            order.record(CANCEL, key, [key], None if has_ended else changes.end_fields({}) or None)
+            order.record(CANCEL, key, [key], None if has_ended else changes.cancel_fields() or None)
             reached.set()
 
     if not order.take(CANCEL, key, take):
@@ -86,7 +86,7 @@ async def cancel_step(
             # The caller raises the first cancel, and anyio recognizes its own by the message.
             cancel.args = cancel.args or later.args
     execution.on_stop.remove(reached.set)
-    await changes.replay(recorded)
+    await changes.replay_cancel(recorded)
     if not (is_recorded := order.has_recorded(key)) and not has_ended:
         execution.cancel(key)
     answer = order.outcome_of(key) if is_recorded else None

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import functools
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable
-from typing import Any, TypeVar
+from contextlib import AbstractContextManager
+from typing import Any, NamedTuple, TypeVar
 
+from .._derived_keys import marking_generated, sending_once
 from .._errors import InvalidInput, InvalidOutput
 from .._values import _json
 from .._values._durations import Seconds, milliseconds
@@ -26,6 +28,15 @@ Branch = tuple[Target, Any] | Start
 """An agent and its input, something to await, or an async function without arguments."""
 
 
+class _Child(NamedTuple):
+    """A call that is not sent yet."""
+
+    key: str
+    fields: dict[str, Any]
+    loss: Loss | None
+    sending: Callable[[], AbstractContextManager[None]]
+
+
 class ChildMethods(CurrentRun):
     def _call_agent(
         self,
@@ -38,22 +49,22 @@ class ChildMethods(CurrentRun):
         budget: Budget | None = None,
         returns: Any = None,
     ) -> Pending[Any]:
-        return self._output(agent, *self._child(agent, input, session, context, timeout, budget), returns)
+        return self._output(agent, self._child(agent, input, session, context, timeout, budget), returns)
 
     def _try_agent(self, agent: Target, input: Any, tries: list[str]) -> tuple[str, Pending[Any]]:
         """A call with its key. It continues the child of the earlier tries with these keys."""
-        key, fields, loss = self._child(agent, input, None, None, None, None)
+        child = self._child(agent, input, None, None, None, None)
         if tries:
-            fields["earlier_tries"] = tries
-        return key, self._output(agent, key, fields, loss, None)
+            child.fields["earlier_tries"] = tries
+        return child.key, self._output(agent, child, None)
 
-    def _output(self, agent: Target, key: str, fields: dict[str, Any], loss: Loss | None, returns: Any) -> Pending[Any]:
+    def _output(self, agent: Target, child: _Child, returns: Any) -> Pending[Any]:
         if returns is None and self._execution.handler.keep_types:
             returns = getattr(agent, "agent_output", None)
         elif returns is None and callable(agent):
             self._execution.has_plain_results = True
-        adapter, what = _json.adapter_for(returns or Any), f"the output of '{fields['agent']}'"
-        result = self._call(key, fields, loss, lambda output: _json.convert(output, adapter, what, InvalidOutput))
+        adapter, what = _json.adapter_for(returns or Any), f"the output of '{child.fields['agent']}'"
+        result = self._call(child, lambda output: _json.convert(output, adapter, what, InvalidOutput))
         return self._watch("call", result)
 
     def stream(
@@ -72,9 +83,9 @@ class ChildMethods(CurrentRun):
         If the child withdraws chunks, `on_reset` is called and the stream starts over. Without it the handler is
         replayed, or gets `ChunkSequenceError` if it has begun a step since the first chunk.
         """
-        key, fields, loss = self._child(agent, input, session, context, timeout, budget)
-        stream = ChildStream(self._execution, key, fields["agent"], on_reset)
-        chunks = stream.read(lambda streams: self._call(key, {**fields, "stream": streams}, loss, lambda value: value))
+        child = self._child(agent, input, session, context, timeout, budget)
+        stream = ChildStream(self._execution, child.key, child.fields["agent"], on_reset)
+        chunks = stream.read(lambda streams: self._call(child, lambda value: value, stream=streams))
         return Stream(chunks, self._execution.awaits)
 
     def sequence(self, branches: Iterable[Branch]) -> Pending[list[Any]]:
@@ -129,7 +140,7 @@ class ChildMethods(CurrentRun):
         context: dict[str, Any] | None,
         timeout: Seconds | None,
         budget: Budget | None,
-    ) -> tuple[str, dict[str, Any], Loss | None]:
+    ) -> _Child:
         name = agent_name(agent)
         fields = {"agent": name, "input": input, **run_options(session, context, budget), **timeout_field(timeout)}
         encoded = _json.encode_lossy(fields, f"the input for '{name}'", InvalidInput)
@@ -137,13 +148,20 @@ class ChildMethods(CurrentRun):
         copied, loss = _json.decode(encoded), _json.loss_in(fields, encoded)
         loss = loss or input_loss(input, copied["input"], input_type(agent))
         copied |= noted_context(input, copied["input"], copied.get("context"))
-        return self._scope().key(name), copied, loss
+        scope, body = self._scope(), b""
+        if scope.step is not None or scope.tries is not None:
+            given = [input, session, context]
+            body = marking_generated(_json.encode_lossy(given, f"the input for '{name}'", InvalidInput), given)
+        keys = scope.tries.keys if scope.tries else None
+        sending = functools.partial(sending_once, f"an input to '{name}'", body, keys, is_child=True)
+        return _Child(scope.key(name), copied, loss, sending)
 
-    async def _call(self, key: str, fields: dict[str, Any], loss: Loss | None, convert: Callable[[Any], T]) -> T:
+    async def _call(self, child: _Child, convert: Callable[[Any], T], **more_fields: Any) -> T:
         # A journal may have a child with such an input, and its parent must be able to continue.
-        if loss is not None and not await self._execution.has_begun(key):
-            _json.refuse(loss, f"the input for '{fields['agent']}'", InvalidInput)
-        return await self._wait("call", key, fields, convert)
+        if child.loss is not None and not await self._execution.has_begun(child.key):
+            _json.refuse(child.loss, f"the input for '{child.fields['agent']}'", InvalidInput)
+        with child.sending():
+            return await self._wait("call", child.key, child.fields | more_fields, convert)
 
     def _branches(self, kind: str, branches: list[Branch], limit: int | None = None) -> Pending[Any]:
         starts = [functools.partial(self._call_agent, *each) if isinstance(each, tuple) else each for each in branches]

@@ -8,19 +8,21 @@ the order of other steps, and a replay may leave it out. The keys are a format (
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import contextvars
 import functools
+import weakref
 from collections import deque
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from .._derived_keys import deriving, digest
+from .._derived_keys import deriving, digest, stable_part
 from .._recording import ClientCall, current_recorder, is_recording
 from .._threads import blocked_loop, current_observer, on_loop, setting
 from ._execution import Execution
 from ._positions import CLIENT
 from ._scope import Scope, current_scope
-from ._steps import current_step, run_step
+from ._steps import current_step, executing_scopes, run_step
 
 _BLOCKED_SECONDS = 30
 _BARE_BLOCKED_SECONDS = 1
@@ -72,15 +74,16 @@ class ClientCalls:
             if not execution.is_last or execution.undo is not None or execution.connection.is_check:
                 raise asyncio.CancelledError
             return await call.send()
-        request = digest(call.name, call.target, call.content)[:16]
-        stem = f"{CLIENT}{call.name}.{request}.{digest(call.name, call.target, scope.prefix, str(scope.taken))[:12]}"
-        key, first = f"{stem}#{scope.count(stem)}", None
         # The wait for a run is tried again too, since its further try continues a run that has failed.
         is_kept = call.is_effect or call.name == "result"
         tries = scope.tries if is_kept and execution.frame.get("keeps_answers") else None
         # A further try of the earlier step sends the request with the same idempotency key.
-        if tries is not None and (earlier := tries.first_key(request, key)) != key:
-            key, first = f"{earlier}~{tries.number}", earlier
+        if tries is not None:
+            key, earlier = tries.take(_stem(call.name, call.target, stable_part(call.content), tries.prefix))
+        else:
+            stem = _stem(call.name, call.target, call.content, scope.prefix, str(scope.taken))
+            key, earlier = f"{stem}#{scope.count(stem)}", []
+        first = next((each for each in earlier if each in self._taken or each in self._recorded), None)
         if loop is not execution.loop and await self._is_loop_blocked():
             if not self._is_past() and not _is_bare_thread.get():
                 raise RuntimeError(
@@ -96,7 +99,7 @@ class ClientCalls:
     def on_failure(self, name: str, target: str, content: bytes) -> Callable[[], None]:
         if (scope := _scope()) is None or scope.tries is None:
             return lambda: None
-        return scope.tries.on_failure(digest(name, target, content)[:16])
+        return scope.tries.on_failure(_stem(name, target, stable_part(content), scope.tries.prefix))
 
     async def _is_loop_blocked(self) -> bool:
         """An `async def` agent may wait for a `SyncClient`, or for a thread."""
@@ -125,7 +128,7 @@ class ClientCalls:
 
         fields = {"kind": "step", "name": f"mesh.{call.name}", "digest": _parts(key)[0], "eager": call.is_effect}
         if first is not None and key == own:
-            fields["of"] = self._taken.get(first, first).partition("~")[0]
+            fields["of"] = self._taken.get(first, first).removesuffix("~again")
         scope = Scope(execution.handler.package, execution.timeouts)
         step = asyncio.create_task(run_step(execution, scope, key, fields, body, keep_types=True))
         try:
@@ -175,6 +178,50 @@ def recording_job(job: Callable[[], Any], *, is_pooled: bool = True) -> Callable
             return job()
 
     return run
+
+
+class _Refusal:
+    """The recorder of a thread that a library has started for a run, and that takes its work from a queue.
+
+    Such a thread may also serve other runs, so a record could go to the wrong one. A call is sent if it may come from a
+    step, where that is allowed, or if the execution has ended.
+    """
+
+    def __init__(self, execution: Execution) -> None:
+        self._execution = weakref.ref(execution)
+
+    @property
+    def is_recording(self) -> bool:
+        return (execution := self._execution()) is not None and not execution.is_stopped and not executing_scopes
+
+    async def record(self, call: ClientCall) -> Any:
+        if not call.is_effect or (execution := self._execution()) is None:
+            return await call.send()
+        problem = f"{call.name} is called in a thread that a library has started, so each replay would repeat it"
+        text = f"{problem}; use the library inside a step, or run the job with contextvars.copy_context().run"
+        with contextlib.suppress(RuntimeError):  # The loop is closed. The library may drop the error, but not this.
+            execution.loop.call_soon_threadsafe(execution.warn_once, text, context=contextvars.Context())
+        raise RuntimeError(text)
+
+    def on_failure(self, name: str, target: str, content: bytes) -> Callable[[], None]:
+        return lambda: None
+
+
+def refusing_job(job: Callable[[], Any]) -> Callable[[], Any]:
+    """For a library's thread."""
+    if not isinstance(recorder := current_recorder.get(), ClientCalls) or not recorder.is_recording:
+        return job
+    refusal = _Refusal(recorder._execution)
+
+    def run() -> Any:
+        with setting(current_recorder, refusal):
+            return job()
+
+    return run
+
+
+def _stem(name: str, target: str, content: bytes, *place: str) -> str:
+    return f"{CLIENT}{name}.{digest(name, target, content)[:16]}.{digest(name, target, *place)[:12]}"
 
 
 def _scope() -> Scope | None:

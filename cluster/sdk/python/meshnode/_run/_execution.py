@@ -98,6 +98,8 @@ class Execution(abc.ABC):
         """None in an ephemeral run, and in one whose journal does not give the order of its outcomes."""
         self.is_ordered: bool = frame.get("order", {}).get("exact", False)
         """Every execution of the run has followed the journal's order."""
+        self.has_left_order = False
+        """Tasks or threads may have seen their outcomes in another order, so the node compares all of a step's data."""
         self._grant = Grant(frame) if "grant" in frame else None
         self.usage = Usage()
         self.awaits = Awaits()

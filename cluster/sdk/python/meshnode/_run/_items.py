@@ -41,16 +41,16 @@ class Items:
         try:
             covered = {id(each) for each in call.values if has_digest and call.covers(each)}
             others = (each for each in call.values if id(each) not in covered)
-            if all(map(_is_context, others)) and inspect.isroutine(function) and not _bound(function):
+            if all(map(_is_context, others)) and inspect.isroutine(function) and not bound_values(function):
                 return {} if covered else {"hidden": True}
             return self._item(scope, name, functools.partial(function, *call.args, **call.kwargs), covered)
         except Exception:  # A value cannot be read.
             return {"item": "", "hidden": True}
 
     def _item(self, scope: Scope, name: str, call: functools.partial[Any], covered: set[int]) -> Frame:
-        values, marks, code = _bound(call), [], getattr(call.func, "__code__", None)
+        values, marks, code = bound_values(call), [], getattr(call.func, "__code__", None)
         for index, value in enumerate(values):
-            values += _bound(value) if index < _VALUES_MAX else ()
+            values += bound_values(value) if index < _VALUES_MAX else ()
             marks.append(self._mark((code, index), value, scope))
         is_named = any(type(each) in (str, int) and str(each) and str(each) in name[1:] for each in values)
         item = _json.digest(([each.checksum for each in marks], getattr(call.func, "__qualname__", "")), {})
@@ -114,7 +114,7 @@ def _is_context(value: Any) -> bool:
     return type(value).__module__.startswith(_RUN_PACKAGES)
 
 
-def _bound(function: Any) -> list[Any]:
+def bound_values(function: Any) -> list[Any]:
     named: dict[Any, Any] = {}
     if isinstance(function, functools.partial):
         named = dict(enumerate((function.func, *function.args))) | function.keywords

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import contextvars
 import functools
+import inspect
 import sys
 import threading
 import traceback
@@ -18,7 +19,8 @@ from .. import _patches
 from .._actors._turn import current_turn, in_turn
 from .._state._intercept import within
 from .._threads import block, current_observer, observed, setting
-from ._client_calls import recording_job
+from ._client_calls import recording_job, refusing_job
+from ._items import bound_values
 from ._lingering import current_lingering
 from ._scope import Scope, current_scope
 from ._thread_keys import Job, current_keys
@@ -26,6 +28,7 @@ from ._thread_keys import Job, current_keys
 _FORWARDERS = ("asyncio.base_events", within.__module__, __name__)
 # Their threads execute jobs, or calls that a task awaits.
 _POOLS = ("concurrent", "anyio")
+_VALUES_MAX = 100
 
 
 class _Current(threading.local):
@@ -72,9 +75,9 @@ def _following_start(start: Callable[[Any], None]) -> Callable[[Any], None]:
         scope, observer = current_scope.get(), current_observer.get()
         if scope is not None and observer is not None and _origin(sys._getframe()) not in _POOLS:
             target = functools.partial(getattr(thread, "_target", None) or thread.run, *getattr(thread, "_args", ()))
-            # A library's thread may serve other runs too.
-            is_own = _origin(sys._getframe()) == scope.package
-            run = recording_job(thread.run, is_pooled=False) if is_own else thread.run
+            # A library's thread may serve other runs too, unless it is started for one of the handler's functions.
+            is_own = _origin(sys._getframe()) == scope.package or _carries_code_of(scope.package, thread)
+            run = recording_job(thread.run, is_pooled=False) if is_own else refusing_job(thread.run)
             thread.run = functools.partial(_run, _job(scope, target), observer, run, is_pooled=False)
         elif current_turn.get() is not None and _origin(sys._getframe()) not in _POOLS:
             thread.run = in_turn(thread.run)
@@ -125,6 +128,21 @@ def _run(job: Job | None, observer: Any, function: Callable[[], Any], is_pooled:
 def _origin(frame: FrameType) -> str:
     modules = (str(each.f_globals.get("__name__")) for each, _ in traceback.walk_stack(frame))
     return next((each for each in modules if not each.startswith(_FORWARDERS)), "").partition(".")[0]
+
+
+def _carries_code_of(package: str, thread: threading.Thread) -> bool:
+    """Whether a function of the package is among the thread's attributes, its arguments, or what those have bound."""
+    values: list[Any] = [thread.run, *vars(thread).values()]
+    for index, value in enumerate(values):
+        if index == _VALUES_MAX:
+            break
+        if inspect.isroutine(value) and str(getattr(value, "__module__", "")).partition(".")[0] == package:
+            return True
+        if type(value) in (tuple, list, dict):
+            values += list(value.values() if type(value) is dict else value)[:_VALUES_MAX]
+        else:
+            values += bound_values(value)
+    return False
 
 
 def _is_pool_thread() -> bool:

@@ -141,7 +141,7 @@ class Methods(ChildMethods, ActorMethods, Steps):
             self._execution.has_plain_results = True
         key, data = scope.key(name), data or data_of_call(function, args, kwargs)
         if scope.step is not None and more_fields is None and self._cleanups is not None:
-            self._cleanups.note(scope, key, digest, once=once)
+            self._cleanups.note(scope, key, function, fields)
         take = run_step if options is None else functools.partial(run_tries, options=options)
         step = take(
             self._execution,

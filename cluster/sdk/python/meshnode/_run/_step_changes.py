@@ -16,6 +16,7 @@ from ._execution import Execution
 from ._thread_keys import THREAD_SCOPE
 
 _LOSS = "loss"
+_REDACTED = "[redacted]"
 _REASON = "step {} {}, so a replay may have other data; have the step return its changes, and apply them in the handler"
 
 
@@ -53,6 +54,22 @@ class StepChanges:
             return fields
         return fields | self._tracker.record(lambda: _json.VALUE_BYTES_MAX - len(_json.encode(fields)))
 
+    def keep_edits(self) -> None:
+        if self._tracker is not None:
+            self._tracker.keep_edits()
+
+    def cancel_fields(self) -> Frame:
+        """The data of a cancel's event. The node redacts it, and cannot refuse it as it does an `end` frame."""
+        fields = self.end_fields({})
+        count = fields.get("changes", "").count(_REDACTED)
+        return {**fields, "placeholders": count} if count else fields
+
+    async def replay_cancel(self, data: Frame) -> None:
+        if data.get("changes", "").count(_REDACTED) != data.get("placeholders", 0):
+            problem = f"the canceled step {self._key} put a secret into its arguments, which is not recorded"
+            await self._execution.stall(self._key, f"{problem}; read the secret inside each step that uses it")
+        await self.replay(data)
+
     async def replay(self, answer: Frame) -> None:
         order, text = self._execution.order, answer.get("changes")
         if text is None or order is None or self._caller is None or self._tracker is None:
@@ -66,7 +83,7 @@ class StepChanges:
         try:
             self._tracker.replay(text)
         except InvalidOutput as error:
-            if self._execution.has_changed or (self._execution.handler.is_strict and self._execution.undo is None):
+            if self._execution.has_changed or self._execution.undo is None:
                 await self._execution.stall(self._key, str(error))
             self._execution.warn(self._key, error.message)
 
@@ -99,5 +116,5 @@ def note_loss(execution: Execution, noted: set[str], key: str, cause: str) -> No
 
 
 def _refuse(execution: Execution, key: str, cause: str) -> None:
-    if execution.handler.is_strict and execution.undo is None and not execution.is_stopped:
+    if execution.undo is None and not execution.is_stopped:
         execution.report_stall(key, _REASON.format(key, cause))

@@ -29,6 +29,7 @@ from ._scope import Scope, StepScope, current_scope
 from ._served import ServedCall
 from ._stalls import offer_input
 from ._step_changes import StepChanges, watching
+from ._thread_keys import THREAD_SCOPE
 
 _ARGUMENT_CHARACTERS_MAX = 16 << 10
 _TRIES_MAX = 63
@@ -52,6 +53,8 @@ class ActiveStep:
     is_once: bool = False
     is_keyed: bool = False
     """Its function has read the idempotency key."""
+    is_unpriced: bool = False
+    """Its function has called a model whose price is unknown."""
     is_in_doubt: bool = False
     """A call of its function has timed out or lost a connection, so a failure may still have had an effect."""
     unanswered: set[str] = field(default_factory=set)
@@ -92,6 +95,8 @@ class ActiveStep:
 
 
 current_step: ContextVar[ActiveStep | None] = ContextVar("meshnode_step", default=None)
+executing_scopes: set[Scope] = set()
+"""Those of the steps whose functions are executing, in all runs of this process."""
 
 
 def note_input(make: Callable[[], Any], *, always: bool = False) -> None:
@@ -153,6 +158,8 @@ async def run_step(
     is_later_try |= scope.tries is not None and scope.tries.number > 0
     if is_later_try and execution.frame.get("keeps_answers"):
         fields = {**fields, "eager": True}  # Only the node knows the earlier tries, so no grant covers the step.
+    if execution.has_left_order and not THREAD_SCOPE.search(key):  # A thread finds its steps by their input.
+        fields = {**fields, "verify": True}
     with watching(execution, key, data) as changes:
         fields = changes.step_fields(fields, without_digest)
         try:
@@ -252,6 +259,7 @@ async def _execute(
     current_view.set(View(execution.files, (*outer_view.steps, step.changed_files)))
     execution.busy_tasks.append(task)
     execution.busy_scopes.add(scope)
+    executing_scopes.add(scope)
     handled = sys.exc_info()[1]
 
     async def attempt() -> Any:
@@ -300,6 +308,7 @@ async def _execute(
         step.has_ended = own.has_ended = True
         execution.busy_tasks.remove(task)
         execution.busy_scopes.discard(scope)
+        executing_scopes.discard(scope)
         current_scope.set(outer_scope)
         current_step.set(outer_step)
         current_view.set(outer_view)
@@ -309,8 +318,12 @@ async def _record(execution: Execution, step: ActiveStep, changes: StepChanges, 
     around = (current_view.get(None) or View(execution.files)).steps
     files = execution.files.step_fields(step.changed_files, around)
     fields = changes.end_fields({**outcome, **step.shown, **step.usage.fields()})
+    if step.is_once and "changes" in fields and (scope := current_scope.get()) and (scope.step or scope.tries):
+        changes.keep_edits()
     if step.is_keyed:
         fields["keyed"] = True
+    if step.is_unpriced:
+        fields["unpriced"] = True
     if step.sent.has_any and execution.frame.get("keeps_answers"):
         fields["failed_requests"] = step.sent.failed
     if cancel_count() > step.cancels:

@@ -3,41 +3,63 @@
 from __future__ import annotations
 
 import threading
+from collections import Counter
 from collections.abc import Callable
+from typing import Any
+
+from .._derived_keys import DerivedKeys, SentRequests
 
 
 class Tries:
-    """The node recognizes their steps. The calls of a client have keys elsewhere, so they are recognized here."""
+    """The node recognizes their steps. The calls of a client have keys elsewhere, so they are recognized here.
 
-    def __init__(self) -> None:
-        self.number = 0
+    Such a key counts the equal calls of its try, and ends with the number of a later try. So it needs no memory of the
+    earlier tries, which a function that starts over does not have.
+    """
+
+    def __init__(self, prefix: str, start: dict[str, Any] | None = None) -> None:
+        """With the `start` of a try, it continues that try."""
+        start = start or {"number": 0, "anew": {}, "marks": []}
+        self.prefix = prefix
+        self.number: int = start["number"]
         """How many tries came before the current one."""
-        self._sent: dict[str, str] = {}
-        """The digest of each request, by the key of its first step, the latest last."""
-        self._left: dict[str, str] = {}
-        """Those that the current try has not repeated."""
+        self._anew: dict[str, int] = dict(start["anew"])
+        """The calls whose runs cannot be continued, each with the try that starts a new one."""
+        self._counts: Counter[str] = Counter()
+        self._marks = SentRequests()
+        self._marks.failed += start["marks"]
+        self.keys = DerivedKeys(tuple, self._marks)
+        """Only for `sending_once`."""
         self._lock = threading.Lock()
+
+    @property
+    def start(self) -> dict[str, Any]:
+        """As JSON data, before the current try has sent anything."""
+        with self._lock:
+            return {"number": self.number, "anew": dict(self._anew), "marks": list(self._marks.failed)}
 
     def begin_next(self) -> None:
         with self._lock:
-            self.number, self._left = self.number + 1, dict(self._sent)
+            self.number += 1
+            self._counts.clear()
+            self.keys = DerivedKeys(tuple, self._marks)
 
-    def first_key(self, request: str, own: str) -> str:
-        """The key of the next equal request of an earlier try, or else `own`."""
+    def take(self, stem: str) -> tuple[str, list[str]]:
+        """The key of the next call with this stem, and the keys that it may have had in earlier tries, in order."""
         with self._lock:
-            key = next((key for key, each in self._left.items() if each == request), own)
-            self._left.pop(key, None)
-            self._sent.pop(key, None)
-            self._sent[key] = request
-            return key
+            base = f"{stem}#{self._counts[stem]}"
+            self._counts[stem] += 1
+            numbers = range(min(self._anew.get(base, 0), self.number), self.number + 1)
+        *earlier, key = (f"{base}~{number}" if number else base for number in numbers)
+        return key, earlier
 
-    def on_failure(self, request: str) -> Callable[[], None]:
-        """Returns a function that makes the latest such request a new one for the next try."""
+    def on_failure(self, stem: str) -> Callable[[], None]:
+        """Returns a function that makes the latest such call a new one for the next try."""
         with self._lock:
-            key = next((key for key in reversed(self._sent) if self._sent[key] == request), "")
+            base, number = f"{stem}#{self._counts[stem] - 1}", self.number
 
         def forget() -> None:
             with self._lock:
-                self._sent.pop(key, None)
+                self._anew[base] = number + 1
 
         return forget

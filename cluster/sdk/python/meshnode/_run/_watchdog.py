@@ -115,12 +115,7 @@ class Watchdog:
             )
         other = rival or recorded or next(iter(new or execution.requests))
         action = "takes the new step" if other in new else "waits for step"
-        reason = f"the code {action} {other} where the journal has step {key}"
-        if execution.handler.is_strict:
-            return execution.report_stall(key, reason)
-        if rival is None:  # Otherwise the node stalls the run.
-            execution.warn(key, f"{reason}, so the replay goes on in another order")
-        order.give_up(lambda _: True)
+        execution.report_stall(key, f"the code {action} {other} where the journal has step {key}")
 
     def _rests(self) -> bool:
         """Whether a new request is held back, and each task waits for the node or for another task.
@@ -154,6 +149,7 @@ class Watchdog:
         callers = set(_functions(waiter)[-3:])
         is_held_here = any(not callers.isdisjoint(_functions(task)) for task in set(tasks) - waiters)
         if seconds >= (_CHANGED_SECONDS if is_held_here else _DEADLOCK_SECONDS):
+            self._execution.has_left_order = True
             self._execution.warn(key, f"step {key} waited for a lock, so the replay goes on in another order")
             self._order.give_up(lambda _: True)
         return True

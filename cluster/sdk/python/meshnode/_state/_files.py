@@ -20,6 +20,7 @@ from .._derived_keys import digest
 from .._errors import MeshError, NotFound
 from .._network._http import Response, Transport, segment
 from ._bases import Bases
+from ._edits import Edits, Version, Writer
 from ._tree import File, OpenFile, Steps, Tree, ancestors, check_name, failure, only_appends, parent
 
 #: Tells the node that the worker follows `workspace` in a `run` frame, and takes the list of applied writes.
@@ -76,11 +77,21 @@ class _OwnFile(OpenFile):
             return self.path
         return next((path for path, file in table.items() if file.data is self.data), None)
 
+    @property
+    def _steps(self) -> Steps:
+        return here.steps if (here := view_here()) and here.files is self._files else ()
+
     def will_change(self, size: int) -> None:
         if (path := self.path_in(self._files.table)) is not None:
-            here = view_here()
             kept = len(self.data) if only_appends(self.mode) and size >= len(self.data) else None
-            self._files.change(path, here.steps if here and here.files is self._files else (), size, kept)
+            self._files.change(path, self._steps, size, kept)
+
+    def write(self, data: Any, /) -> int:
+        with self._lock:
+            offset, count = len(self.data), super().write(data)
+            if only_appends(self.mode) and (path := self.path_in(self._files.table)) is not None:
+                self._files.edits.note_append(path, self._steps, offset, bytes(self.data[offset:]))
+            return count
 
 
 class _Table(dict[str, File]):
@@ -144,6 +155,7 @@ class Files(Tree):
         """The writes that the node has not applied, each with the steps around it that are not recorded yet."""
         self._orders: dict[str, int] = {}
         self._bases = Bases()
+        self.edits = Edits()
         self._kept: dict[str, int | None] = {}
         """For each changed file, its size before the run's appends, or None if the run has done more than append."""
         self._step: str | None = None
@@ -305,12 +317,42 @@ class Files(Tree):
             and size + sum(table[each].size for each in self._changed if each in table and each != path) > BYTES_MAX
         ):
             raise failure(errno.EFBIG, path, f"the files that one run writes have at most 16 MiB together{_MORE_ROOM}")
+        if (kept is None or file is None) and (writer := self.edits.first_to_replace(path, steps)) is not None:
+            self.edits.note_version(path, writer.names, self.version_of(path))
+        self.edits.note_other(path, steps)
         if file:
             file.size, file.modified = size, time.time()
-        self._changed[path] = steps
-        self._kept[path] = None if kept is None else self._kept.get(path, kept)
+        self._note_change(path, steps, None if kept is None else self._kept.get(path, kept))
+
+    def _note_change(self, path: str, steps: Steps, kept: int | None) -> None:
+        self._changed[path], self._kept[path] = steps, kept
         for changed in steps:
             changed.add(path)
+
+    def version_of(self, path: str) -> Version:
+        file = self.table.get(path)
+        data = None if file is None or file.data is None else bytes(file.data)
+        return Version(file, data, self._kept.get(path, file.size if file else 0))
+
+    def take_back(self, writer: Writer, steps: Steps) -> None:
+        """Undoes the edits of the writer's earlier executions."""
+        with self.lock:
+            for path, edit in self.edits.take(writer):
+                if (before := edit.before) is None:
+                    if path not in self.table or not edit.cut_from(data := self.read(path)):
+                        continue
+                    kept = self._kept.get(path) if path in self._changed else None
+                    self.table[path].size = len(data)
+                    self._note_change(path, steps, kept if kept is not None and kept <= len(data) else None)
+                    continue
+                self._note_change(path, steps, before.kept)
+                if before.file is None:
+                    self.table.drop(path)
+                    continue
+                self.table.put(path, file := before.file)
+                file.data = bytearray() if file.data is None else file.data
+                file.data[:] = self._fetch(path).body if before.data is None else before.data
+                file.size = len(file.data)
 
     def note_recorded(self, step: set[str], fields: Mapping[str, Any], around: Steps) -> None:
         """The node has the step's `step_fields`."""
@@ -368,7 +410,7 @@ class Files(Tree):
         with self.lock:
             return {"files": {path: {**self._write(path), **self._basis(path)} for path in self._changed}}
 
-    def replay(self, writes: Mapping[str, Mapping[str, Any]], view: View) -> None:
+    def replay(self, writes: Mapping[str, Mapping[str, Any]], view: View, *, is_step: bool = True) -> None:
         """Applies what a recorded step wrote, except where a step that ended after it was replayed first."""
         with self.lock:
             self._bases.note_recorded(_bases_in(writes), view.steps)
@@ -384,10 +426,14 @@ class Files(Tree):
                 if write["order"] < self._orders.get(path, 0):
                     continue
                 self._orders[path] = write["order"]
+                if is_step:
+                    self.edits.note_other(path, (*view.steps, set()))
                 if "base" in write:
                     self._bases.note(path, write["base"])
                 if write.get("data") is None:
-                    self._drop(path, view.steps)
+                    self.check_may_write(path)
+                    self._note_change(path, view.steps, None)
+                    self.table.drop(path)
                     continue
                 # In place, because the handler may have the file open.
                 self.table.put(path, file := self.table.get(path) or File(0, 0))

@@ -71,7 +71,7 @@ class Handler:
             background = False
         self.keep_types = keep_types
         self.is_strict = False
-        """A replay that cannot follow the recorded order stalls, and does not go on with a warning."""
+        """It belongs to a `Mesh`, and so keeps no behaviour for the sake of earlier releases."""
         self.records_steps, self.records_arguments = spec.record_steps, spec.record_arguments
         self.note: Note = lambda *_: None
         """Takes the log events of its runs."""

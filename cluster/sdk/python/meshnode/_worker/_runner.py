@@ -172,6 +172,7 @@ class Runner(Execution):
             recorded = [*self.frame["order"]["ended"], *self.frame["order"]["open"]]
             keys = ThreadKeys(self.order, recorded, handler.package, self.note_job_end) if self.is_ordered else None
             if recorded and has_racing_threads(recorded):
+                self.has_left_order = True
                 self.warn("", "several threads have taken steps, and a replay may run their code in another order")
         current_observer.set(tracker)
         current_keys.set(keys)

@@ -107,7 +107,12 @@ class FakeAttempt:
         elif kind == "stall":
             self._diverge(frame["reason"])
         elif kind == "end":
-            if self._record(key, frame):
+            if frame.get("unpriced") and "error" not in frame and self._limits_cost():
+                problem = f"budget.cost cannot count the model '{frame['usage'].get('model')}', which has no price"
+                kept = {name: value for name, value in frame.items() if name != "value"}
+                if self._record(key, kept | failure("invalid_argument", problem)):
+                    run.send("result", key=key, **run.steps[key].result or {})
+            elif self._record(key, frame):
                 run.send("recorded", key=key, **self._term())
         elif kind == "peek":
             result = run.steps[key].result if key in run.steps else None
@@ -320,6 +325,12 @@ class FakeAttempt:
         else:
             is_text = contract.get("chunk_schema", {"type": "string"}).get("type") == "string"
             run.end({"output": "".join(run.body) if is_text else run.body})
+
+    def _limits_cost(self) -> bool:
+        payer: FakeRun | None = self.run
+        while payer is not None and (payer.request.get("budget") or {}).get("cost") is None:
+            payer = payer.parent
+        return payer is not None
 
     def _charge(self, frame: Frame) -> bool:
         """Adds the frame's usage to this run and its ancestors. False if that exceeds a budget."""

@@ -58,8 +58,11 @@ def version_of(contract: Frame) -> str | None:
 
 
 def differs(recorded: Frame, asked: Frame) -> bool:
-    """Ignores the second part of a digest, which a real node compares only after a change of code."""
+    """Without `verify` it ignores a digest's second part, which a real node compares only after a change of code."""
     digests = [frame.get("digest", "").partition(".")[0] for frame in (recorded, asked)]
+    compared = ("digest", "item") if asked.get("verify") and "*" not in digests else ()
+    if any(recorded[name] != asked[name] for name in compared if name in recorded and name in asked):
+        return True
     names = ("type", "kind", "prompt", "agent", "pipeline", "query", "top_k", "filter", "path", "method", "args")
     return (digests[0] != digests[1] and "*" not in digests) or any(
         recorded.get(name) != asked.get(name) for name in names
