@@ -85,8 +85,11 @@ class Watchdog:
             lacks_events = execution.has_changed or execution.frame["order"]["copied"]
             if lacks_events and scope is not None and (timers := scope.active_timers()):
                 return timers[0].expire()
-            code = "the earlier code" if execution.has_changed else "an earlier execution"
-            execution.report_stall(canceled[0], f"the code waits for step {canceled[0]}, which {code} canceled")
+            self._stall_at_canceled(canceled[0])
+
+    def _stall_at_canceled(self, key: str) -> None:
+        code = "the earlier code" if self._execution.has_changed else "an earlier execution"
+        self._execution.report_stall(key, f"the code waits for step {key}, which {code} canceled")
 
     def _check(self, missing: Position) -> None:
         execution, order, key = self._execution, self._order, missing.key
@@ -113,7 +116,11 @@ class Watchdog:
                     each.need is Need.LIKELY and (each.key.startswith(place) if is_outcome else each.key == key)
                 )
             )
+        if rival is not None and not execution.handler.is_strict:
+            return order.give_up(lambda _: True)  # The node then stalls the run at the new step.
         other = rival or recorded or next(iter(new or execution.requests))
+        if other in execution.canceled:
+            return self._stall_at_canceled(other)
         action = "takes the new step" if other in new else "waits for step"
         execution.report_stall(key, f"the code {action} {other} where the journal has step {key}")
 
