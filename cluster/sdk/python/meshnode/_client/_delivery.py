@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Literal
 
 from .. import _tracing
+from .._derived_keys import has_other_body
 from .._errors import Conflict
 
 Delivery = Literal["durable", "ephemeral"]
@@ -27,4 +28,4 @@ def delivery_headers(delivery: Delivery, idempotency_key: str | None) -> dict[st
 
 
 def is_key_taken(error: Conflict) -> bool:
-    return error._accepted != "yes" and "idempotency key" in error.message.lower()
+    return not error._is_refusal and has_other_body(error)
