@@ -66,6 +66,7 @@ extension WorkerExecution {
                 outcome = StepEnd(key: key, error: end.error.map { AgentError(wrapping: self.error($0)) })
                 try self.keepChanges(refusingSecretsIn: end, of: start, in: step, servesModel: frame.serves != nil)
                 if let error = outcome?.error { throw error }
+                if end.unpriced == true { try await self.attempt.refuseUnpriced(model: end.usage?.model) }
                 return end.value ?? .null
             }
             guard let outcome, outcome.error == end.error else { return NodeFrame.Answer(end) }
