@@ -167,7 +167,7 @@ let programs: [Target] = [
     program(
         "meshnode",
         [
-            "MeshRuns", "MeshSupport", "MeshClient", "CEditLine", "CTemplates",
+            "MeshRuns", "MeshSupport", "MeshClient", "CEditLine", "CTemplates", "CWidth",
             "MeshCore", "MeshAPI", "MeshDocuments", "MeshTransport", "MeshStorage", "MeshWorkers", "MeshGateway",
             "MeshAgents", "MeshModels", "MeshServing", "MeshDaemon", arguments, signals, http1, subprocess,
             systemPackage,
@@ -276,6 +276,8 @@ let package = Package(
             name: "CPCRE2", path: "Sources/Base/C/CPCRE2", pkgConfig: "libpcre2-8", providers: [.apt(["libpcre2-dev"])]),
         .systemLibrary(name: "CLibcrypto", path: "Sources/Base/C/CLibcrypto", providers: [.apt(["libssl-dev"])]),
         .systemLibrary(name: "CZlib", path: "Sources/Base/C/CZlib", providers: [.apt(["zlib1g-dev"])]),
+        .systemLibrary(name: "CGumbo", path: "Sources/Base/C/CGumbo", providers: [.apt(["libgumbo-dev"])]),
+        .systemLibrary(name: "CWidth", path: "Sources/Base/C/CWidth"),
         .systemLibrary(name: "CEditLine", path: "Sources/Base/C/CEditLine", providers: [.apt(["libedit-dev"])]),
         .systemLibrary(
             name: "CRocksDB", path: "Sources/Base/C/CRocksDB", pkgConfig: "rocksdb",
@@ -313,7 +315,9 @@ let package = Package(
             ] + nio),
         module("MeshRuns", ["MeshAPI", "MeshCore", "MeshDocuments"]),
         module("MeshStore", ["MeshRuns", "MeshAPI", "MeshCore"]),
-        module("MeshWorkspaces", ["MeshStore", "MeshRuns", "MeshAPI", "MeshCore", "CSodium", "CLZ4", "CLibcrypto"]),
+        module(
+            "MeshWorkspaces",
+            ["MeshStore", "MeshRuns", "MeshAPI", "MeshCore", "CSodium", "CLZ4", "CLibcrypto", "CZlib"]),
         module("MeshJournal", ["MeshWorkers", "MeshWorkspaces", "MeshSupport", metrics] + collections),
         module("MeshRunActors", ["MeshJournal"]),
         module(
@@ -327,7 +331,7 @@ let package = Package(
         module("MeshProtocols", ["MeshGateway"] + http + nio),
         module("MeshAstromesh", ["MeshRuns", "MeshAPI", "MeshDocuments"]),
         module(
-            "MeshKnowledge", ["MeshServices", "MeshEngine", "MeshModels", httpClient, http1] + nio,
+            "MeshKnowledge", ["MeshServices", "MeshEngine", "MeshModels", "CGumbo", httpClient, http1] + nio,
             resources: [.embedInCode("Documents/read_document.py")]),
         module(
             "MeshSandbox",

@@ -33,7 +33,7 @@ FROM ${RUN_IMAGE} AS base
 # What the daemon is linked against, certificates for model providers, time zones for schedules, the interpreter of the
 # example actors, the readers of PDF and DOCX, the sandbox, and git for coding agents and deployed dependencies.
 # An image that has all of it needs no package archive.
-ARG RUN_PACKAGES="librocksdb7.8 libsodium23 liblz4-1 libstdc++6 libyaml-0-2 libpcre2-8-0 libedit2 libssl3 ca-certificates tzdata python3 python3-venv poppler-utils pandoc bubblewrap libseccomp2 skopeo umoci git"
+ARG RUN_PACKAGES="librocksdb7.8 libsodium23 liblz4-1 libstdc++6 libyaml-0-2 libpcre2-8-0 libedit2 libgumbo1 libssl3 ca-certificates tzdata python3 python3-venv poppler-utils pandoc bubblewrap libseccomp2 skopeo umoci git"
 RUN dpkg -s ${RUN_PACKAGES} >/dev/null 2>&1 \
     || { apt-get update -qq && apt-get install -y -qq --no-install-recommends ${RUN_PACKAGES} \
     && rm -rf /var/lib/apt/lists/*; }

@@ -17,7 +17,7 @@ struct Meshnode: AsyncParsableCommand {
               meshnode deploy --node https://node-a:7950
             """,
         version: version,
-        subcommands: [ReadGPUsCommand.self, GuardCommand.self],
+        subcommands: [ReadGPUsCommand.self, GuardCommand.self, ReadHTMLCommand.self],
         groupedSubcommands: [
             CommandGroup(
                 name: "Everyday",

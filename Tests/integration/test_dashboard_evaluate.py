@@ -62,8 +62,9 @@ class Evaluate(BrowserCase):
 
         sheet = f"Input;Contains\r\nGröße;Größe\r\n=1+1;2\r\n{MARKUP};img\r\n"
         self.open_file("File of cases", "cases.csv", sheet.encode("cp1252"))
+        expect(page.get_by_role("alert")).to_contain_text("ine 2 is not UTF-8")
+        self.open_file("File of cases", "cases.csv", sheet.encode("utf-8-sig"))
         expect(page.locator(".case .title")).to_have_text(["Größe", "=1+1", MARKUP])
-        expect(page.get_by_role("alert")).to_contain_text("cases.csvIt is not UTF-8, and was read as Windows-1252")
         self.button("Run cases").click()
         expect(page.locator(".case .badge")).to_have_text(["Passed", "Failed", "Passed"])
         expect(page.locator(".stats")).to_contain_text("2 of 3")

@@ -67,7 +67,7 @@ package enum RedactedWrite {
             }
             guard let body = self.splitter?.add(bytes, isAtEnd: isAtEnd) else { return }
             // Binary data, too, may have texts in UTF-16.
-            let text = self.overlap + format.decode(body: body, keepingLineEnds: false).text.filter { $0 != 0 }
+            let text = self.overlap + format.text(of: body, keepingLineEnds: false).filter { $0 != 0 }
             self.secrets += self.countSecrets(in: text) - self.countSecrets(in: self.overlap)
             self.noteLines(in: text)
             self.overlap = Array(text.suffix(self.overlapBytes))

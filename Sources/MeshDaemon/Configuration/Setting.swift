@@ -326,7 +326,7 @@ private func replicas(_ text: String) throws(InvalidValue) -> Int {
 }
 
 private func boolean(_ text: String) throws(InvalidValue) -> Bool {
-    guard let value = ["true": true, "1": true, "false": false, "0": false][text] else {
+    guard let value = ["true": true, "1": true, "false": false, "0": false][text.lowercased()] else {
         throw InvalidValue("'\(text.prefix(64))' is not true or false")
     }
     return value

@@ -61,7 +61,9 @@ extension Daemon {
         settings.releases = self.releases
         settings.pipelines = WorkerSearch(memory)
         self.runtime.install(memory.meshExtension)
-        let tools = ToolEnvironment(http: models.http, guardian: self.guardian, memory: memory)
+        let tools = ToolEnvironment(http: models.http, guardian: self.guardian, memory: memory) {
+            TimeZones.system.offset(in: $0, at: $1)
+        }
         let catalog = AgentCatalog([
             AgentDefinitions.kind: { compiled in
                 let spec = try AgentSpec(compiled: compiled)

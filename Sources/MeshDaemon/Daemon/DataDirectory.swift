@@ -1,4 +1,5 @@
 internal import Glibc
+internal import MeshAPI
 internal import MeshCore
 internal import MeshTransport
 
@@ -177,7 +178,9 @@ package struct DataDirectory: Sendable {
 
     private static func text(_ path: String, limit: Int) throws -> String? {
         guard let bytes = try FileIO.read(path, limit: limit) else { return nil }
-        return String(decoding: bytes, as: UTF8.self).split(whereSeparator: \.isWhitespace).joined()
+        do { return try TextEncoding.decode(bytes).split(whereSeparator: \.isWhitespace).joined() } catch {
+            throw MeshError(error.code, "\(path): \(error.message)", hint: error.hint)
+        }
     }
 }
 

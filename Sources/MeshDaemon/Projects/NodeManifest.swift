@@ -140,8 +140,7 @@ struct NodeManifest {
 
     private static func object(_ name: String, in directory: String) throws -> JSONObject? {
         guard let bytes = FileManager.default.contents(atPath: directory + "/" + name) else { return nil }
-        let text = Array(bytes.dropFirst(bytes.starts(with: [0xEF, 0xBB, 0xBF]) ? 3 : 0))
-        guard let members = (try? JSON.decode(JSONValue.self, from: text))?.object else {
+        guard let members = (try? JSON.decode(JSONValue.self, from: bytes))?.object else {
             throw MeshError(.invalidArgument, "\(name) is not a JSON object")
         }
         return members

@@ -50,16 +50,14 @@ public struct EvaluationRoutes: RouteGroup {
     }
 
     private static func read(_ request: RoutedRequest) throws -> Response {
-        let encoding: NamedEncoding?
-        do throws(AgentError) { encoding = try request.value("encoding").map(NamedEncoding.init) } catch {
-            throw MeshError(.invalidArgument, error.message, hint: error.hint)
-        }
+        let encoding = try request.value("encoding").map(TextEncoding.init(named:))
         do {
             let file = try CaseFile(request.body, name: String(request.query["name"] ?? ""), encoding: encoding)
-            var body = ["cases": file.cases.map(\.json)]
-            if file.isGuessed { body["warnings"] = [.string(CaseFile.guessWarning)] }
-            return .json(body)
-        } catch { throw MeshError(.invalidArgument, error.all.map(\.description).joined(separator: "\n")) }
+            return .json(["cases": file.cases.map(\.json)])
+        } catch {
+            let texts = error.all.map { $0.text(withOption: "the parameter encoding") }
+            throw MeshError(.invalidArgument, texts.joined(separator: "\n"))
+        }
     }
 
     private func save(_ request: RoutedRequest) async throws -> Response {

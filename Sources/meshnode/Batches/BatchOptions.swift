@@ -3,6 +3,7 @@ internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshAgents
 internal import MeshClient
+internal import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
 internal import MeshJournal
@@ -18,25 +19,25 @@ struct BatchOptions: ParsableArguments {
     var each: String?
     @Option(help: ArgumentHelp("How many rows run at once. Default \(BatchRun.concurrencyDefault).", valueName: "N"))
     var concurrency: Int?
-    @OptionGroup var text: EncodingOption
     @OptionGroup var results: BatchResults
 
     func validate() throws {
         guard self.each != nil || self.concurrency == nil && self.results.path == nil else {
             throw ValidationError("--output and --concurrency need --each; -o chooses a format")
         }
-        guard self.each != nil || self.text.name == nil else { throw ValidationError("--encoding needs --each") }
     }
 
     /// - Parameter call: the body of a single run, whose options all rows get.
-    func start(_ path: String, of agent: String, call: JSONValue, key: String?, _ runs: RunClient) async throws
+    func start(
+        _ path: String, of agent: String, call: JSONValue, key: String?, encoding: TextEncoding?, _ runs: RunClient
+    ) async throws
         -> RunView
     {
         try self.results.check(besides: [path])
         var options = call.object?.filter { $0.value != .null } ?? [:]
         options["concurrency"] = self.concurrency.map(JSONValue.integer)
         var body = JSON.encode(JSONValue.object(options))
-        try await self.read(path, for: runs.contract(of: agent)) {
+        try await self.read(path, as: encoding, for: runs.contract(of: agent)) {
             body += [0x0A] + JSON.encode($0)
             guard body.count <= BatchRows.bytesMax else { throw BatchRows.tooLarge }
         }
@@ -49,7 +50,10 @@ struct BatchOptions: ParsableArguments {
         }
     }
 
-    private func read(_ path: String, for contract: AgentContract, add: ([String: JSONValue]) throws -> Void)
+    private func read(
+        _ path: String, as encoding: TextEncoding?, for contract: AgentContract,
+        add: ([String: JSONValue]) throws -> Void
+    )
         throws
     {
         let schema = try? JSONSchema(contract.inputSchema)
@@ -73,10 +77,16 @@ struct BatchOptions: ParsableArguments {
             }
             for file in files.filter({ $0.exclusion == nil }).map(\.path) {
                 let bytes = try readInput(file, limit: RunFile.bytesMax, fix: "a run takes at most \(RunFile.limits)")
-                let text = InputFile.input(
-                    ofFile: bytes, name: file, schema: contract.inputSchema, encoding: self.text.encoding)
-                if text?.isGuessed == true { EncodingOption.warnOfGuess(in: file) }
-                var row: [String: JSONValue] = ["input": text?.input ?? .string(file), "file": .string(file)]
+                let text: JSONValue?
+                do throws(MeshError) {
+                    text = try InputFile.input(
+                        ofFile: bytes, name: file, schema: contract.inputSchema,
+                        encoding: EncodingOption.isMeant(oneOfSeveral: bytes) ? encoding : nil)
+                } catch {
+                    mistakes.append("\(file): \(error.message); " + TextEncoding.hint(error.hint, orUse: "--encoding"))
+                    continue
+                }
+                var row: [String: JSONValue] = ["input": text ?? .string(file), "file": .string(file)]
                 if text == nil { row["files"] = .array(try AgentOptions.files(at: [file])) }
                 try take(row, at: file)
             }
@@ -84,14 +94,13 @@ struct BatchOptions: ParsableArguments {
             do {
                 let file = try InputFile(
                     readInput(path, limit: BatchRows.bytesMax, fix: "split it"), name: path,
-                    schema: contract.inputSchema, encoding: self.text.encoding)
-                if file.isGuessed { EncodingOption.warnOfGuess(in: path) }
-                if let line = file.lateHeader { warn("the header is line \(line); the lines above it are left out") }
+                    schema: contract.inputSchema, encoding: encoding)
+                for note in file.notes { warn(printable(note)) }
                 mistakes = file.mistakes.map(\.description)
                 for (line, input) in file.rows {
                     try take(["input": input], at: line.map { "line \($0)" } ?? "item \(count + 1)")
                 }
-            } catch let mistake as InputFile.Mistake { mistakes = [mistake.description] }
+            } catch let mistake as InputFile.Mistake { mistakes = [mistake.text(withOption: "--encoding")] }
         }
         guard mistakes.isEmpty else {
             let title = "\(path) has \(counted(mistakes.count, "mistake")), so nothing was started"

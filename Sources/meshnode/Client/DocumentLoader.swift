@@ -80,18 +80,19 @@ struct DocumentLoader {
     /// Goes on after a file that cannot be read. A file in `named` is never merely skipped.
     mutating func ingest(_ files: [File], named: [String]) async throws {
         for (index, file) in files.enumerated() {
-            let outcome = try await self.outcome(of: file, isNamed: named.contains(file.path))
+            let outcome = try await self.outcome(
+                of: file, isNamed: named.contains(file.path), isAlone: named == [file.path])
             warn(raw: printable("[\(index + 1)/\(files.count)] \(file.path): \(outcome)"))
         }
     }
 
-    private mutating func outcome(of file: File, isNamed: Bool) async throws -> String {
+    private mutating func outcome(of file: File, isNamed: Bool, isAlone: Bool) async throws -> String {
         let path = file.path
         if let reason = file.exclusion {
             self.report.skipped.append(path)
             return "skipped: \(reason)"
         }
-        do { return try await self.ingest(path) } catch let failure as CommandFailure
+        do { return try await self.ingest(path, isAlone: isAlone) } catch let failure as CommandFailure
             where failure.status == .usage || failure.code == .invalidArgument || failure.code == .tooLarge
         {
             let kept = self.paths.hasDocument(of: path) ? "; the pipeline keeps its earlier version" : ""
@@ -99,13 +100,14 @@ struct DocumentLoader {
                 self.report.skipped.append(path)
                 return "skipped: \(failure.message); \(failure.hint)" + kept
             }
-            let isUnreadable = failure.code == nil
+            let hint = TextEncoding.hint(failure.hint, orUse: "--encoding")
+            let isUnreadable = failure.code == nil || hint != failure.hint
             guard isUnreadable || DocumentFormat(name: path) != nil || isNamed else {
                 self.report.skipped.append(path)
                 return "skipped: \(failure.message)" + kept
             }
             self.report.failed.append(path)
-            return "failed: \(failure.message)" + (failure.hint.isEmpty ? "" : "; \(failure.hint)") + kept
+            return "failed: \(failure.message)" + (hint.isEmpty ? "" : "; \(hint)") + kept
         }
     }
 
@@ -123,7 +125,7 @@ struct DocumentLoader {
             hint: "the lines above say why")
     }
 
-    private mutating func ingest(_ path: String) async throws -> String {
+    private mutating func ingest(_ path: String, isAlone: Bool) async throws -> String {
         let bytes = try Self.content(of: path)
         let target = self.paths.target(of: path, assumesMoves: self.assumesMoves)
         let identity = DocumentPaths.identity(of: path)
@@ -134,7 +136,8 @@ struct DocumentLoader {
             RAGPipeline.Ingested.self,
             self.route
                 + query([
-                    "source": target.source, "path": identity, "metadata": metadata, "encoding": self.encoding,
+                    "source": target.source, "path": identity, "metadata": metadata,
+                    "encoding": isAlone || EncodingOption.isMeant(oneOfSeveral: bytes) ? self.encoding : nil,
                 ]), method: "PUT",
             body: bytes, timeout: Self.timeout + .seconds(bytes.count >> 10)
         ).value

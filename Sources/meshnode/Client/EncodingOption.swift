@@ -1,22 +1,26 @@
 internal import ArgumentParser
 internal import MeshAPI
-internal import MeshAgents
-internal import MeshClient
-internal import MeshKnowledge
+internal import MeshCore
 
 /// The option `--encoding`.
 struct EncodingOption: ParsableArguments {
     @Option(
         name: .customLong("encoding"),
         help: ArgumentHelp(
-            "The encoding of text files that are not Unicode, such as windows-1250 or gbk.", valueName: "NAME"))
+            "The encoding of text files without a byte order mark, such as windows-1252 or gbk. Default UTF-8.",
+            valueName: "NAME"))
     var name: String?
 
-    var encoding: NamedEncoding? { self.name.flatMap { try? NamedEncoding($0) } }
+    var encoding: TextEncoding? { self.name.flatMap { try? TextEncoding(named: $0) } }
 
     func validate() throws {
-        do throws(AgentError) { _ = try self.name.map(NamedEncoding.init) } catch { throw ValidationError("\(error)") }
+        do throws(MeshError) { _ = try self.name.map(TextEncoding.init(named:)) } catch {
+            throw ValidationError("\(error.message); \(error.hint)")
+        }
     }
 
-    static func warnOfGuess(in path: String) { warn(printable("\(path): \(CaseFile.guessWarning) with --encoding")) }
+    /// Of several files, those with letters in UTF-8 are not meant, since one option cannot name two encodings.
+    static func isMeant(oneOfSeveral bytes: [UInt8]) -> Bool {
+        String(validating: bytes, as: UTF8.self) == nil || bytes.allSatisfy { $0 < 0x80 }
+    }
 }

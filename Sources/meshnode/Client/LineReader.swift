@@ -145,12 +145,17 @@ struct LineReader: ~Copyable {
         self.isAtEnd = count == 0
         self.undecoded += chunk[..<count]
         if self.encoding == nil, self.undecoded.count >= 4 || self.undecoded.last == 0x0A || self.isAtEnd {
-            self.encoding = TextEncoding(detecting: self.undecoded)
+            self.encoding = TextEncoding.mark(of: self.undecoded)?.encoding ?? .utf8
         }
         guard let encoding = self.encoding else { return }
-        do { self.rest += try encoding.takeUTF8(from: &self.undecoded, isAtEnd: self.isAtEnd) } catch {
-            throw CommandFailure("\(self.name): \(error.message)", hint: error.hint, status: .usage)
-        }
+        self.rest += try encoding.takeUTF8(from: &self.undecoded, isLossy: false)
+        // UTF-16 without a byte order mark would be cut inside its characters.
+        let isUnmarked = !self.isChecked && self.rest.prefix(2).contains(0)
+        guard isUnmarked || self.undecoded.count > (self.isAtEnd ? 0 : 3) else { return }
+        let line = isUnmarked ? 1 : self.linesBefore + self.rest.count { $0 == 0x0A } + 1
+        throw CommandFailure(
+            "\(self.name): line \(line) is not text in \(encoding.name)", hint: "save the file as UTF-8", status: .usage
+        )
     }
 
     private static var reason: String { unsafe String(cString: strerror(errno)) }  // static, or of this thread

@@ -5,6 +5,7 @@ internal import MeshAPI
 internal import MeshClient
 internal import MeshEngine
 internal import MeshJournal
+internal import MeshKnowledge
 internal import MeshRuns
 internal import MeshSupport
 
@@ -45,7 +46,9 @@ struct AgentOptions: ParsableArguments {
         try await runs.ask { await $0.warnOfChannel(session: self.session, of: self.agent, owner: self.owner) }
     }
 
-    func body(_ input: JSONValue, session: String?, files: [String] = [], delay: String? = nil) throws -> JSONValue {
+    func body(
+        _ input: JSONValue, session: String?, files: [String] = [], saved: EncodingOption? = nil, delay: String? = nil
+    ) throws -> JSONValue {
         var variables: [String: JSONValue] = [:]
         for pair in self.context {
             let parts = pair.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
@@ -56,7 +59,7 @@ struct AgentOptions: ParsableArguments {
             variables[parts[0]] = .string(parts[1])
         }
         var body = ["input": input, "session": session.map(JSONValue.string) ?? .null, "context": .object(variables)]
-        if !files.isEmpty { body["files"] = .array(try Self.files(at: files)) }
+        if !files.isEmpty { body["files"] = .array(try Self.files(at: files, saved: saved)) }
         if !self.label.isEmpty { body["labels"] = .object(try runLabels(self.label).mapValues(JSONValue.string)) }
         body["priority"] = self.priority.map(JSONValue.integer)
         body["delay_ms"] = try delay.map { .integer(Int(clamping: try Duration($0, of: "--delay").wholeMilliseconds)) }
@@ -71,11 +74,19 @@ struct AgentOptions: ParsableArguments {
         return .object(body)
     }
 
-    static func files(at paths: [String]) throws -> [JSONValue] {
+    /// With `--encoding`, text files are sent in UTF-8.
+    static func files(at paths: [String], saved: EncodingOption? = nil) throws -> [JSONValue] {
         var room = RunFile.bytesMax
         return try paths.map { path in
-            let bytes = try readInput(path, limit: room, fix: "a run takes at most \(RunFile.limits)")
-            room -= bytes.count
+            var bytes = try readInput(path, limit: room, fix: "a run takes at most \(RunFile.limits)")
+            if let saved, saved.name != nil, paths.count == 1 || EncodingOption.isMeant(oneOfSeveral: bytes),
+                [.text, .table, .html].contains(DocumentFormat(name: path, bytes: bytes))
+            {
+                // The mark overrules the encoding that a page names.
+                let mark = DocumentFormat(name: path) == .html ? TextEncoding.byteOrderMark : []
+                bytes = mark + Array(try decodeText(bytes, of: path, saved: saved).utf8)
+            }
+            room = max(0, room - bytes.count)
             let name: JSONValue = path == "-" ? .null : .string(String(path.split(separator: "/").last ?? ""))
             return ["name": name, "data": .string(Data(bytes).base64EncodedString())]
         }
@@ -107,6 +118,7 @@ struct RunCommand: DataDirectoryCommand {
     var delay: String?
     @Flag(help: "Print the run's id as soon as the run is durable, and do not wait.") var detach = false
     @Flag(help: "The same as -o json: print the whole run when it has ended.") var json = false
+    @OptionGroup var saved: EncodingOption
     @OptionGroup(title: "Batch") var batch: BatchOptions
 
     func run() async throws {
@@ -114,10 +126,14 @@ struct RunCommand: DataDirectoryCommand {
         if self.json { output.format = .json }
         let runs = RunClient(addresses: try self.addresses(), owner: self.call.owner)
         if let path = self.batch.each { return try await self.run(each: path, runs, output: output) }
+        guard self.saved.name == nil || self.text == "-" || !self.files.isEmpty else {
+            throw ValidationError("--encoding needs --each, --file or the input -")
+        }
         var input = try self.checkedInput()
         let contract = try await runs.contract(of: self.call.agent)
         if self.input == nil { input = try input?.string.map(contract.input) ?? self.missingInput(for: contract) }
-        let body = try self.call.body(input ?? .null, session: self.call.session, files: self.files, delay: self.delay)
+        let body = try self.call.body(
+            input ?? .null, session: self.call.session, files: self.files, saved: self.saved, delay: self.delay)
         try await self.call.warnOfChannel(through: runs)
         let (started, json) = try await runs.start(self.call.agent, body: body, key: self.idempotencyKey)
         guard !self.detach else { return try output.show(json) { printLine(printable(started.id)) } }
@@ -141,7 +157,8 @@ struct RunCommand: DataDirectoryCommand {
             throw ValidationError("--each takes no other input, no --file and no --session")
         }
         let call = try self.call.body(.null, session: nil, delay: self.delay)
-        let run = try await self.batch.start(path, of: self.call.agent, call: call, key: self.idempotencyKey, runs)
+        let run = try await self.batch.start(
+            path, of: self.call.agent, call: call, key: self.idempotencyKey, encoding: self.saved.encoding, runs)
         let watch = "'meshnode runs watch \(run.id) --output \(self.batch.results.path ?? "FILE")'"
         guard !self.detach else {
             warn(raw: printable("[\(watch) writes the results]"))
@@ -167,7 +184,7 @@ struct RunCommand: DataDirectoryCommand {
 
     private func checkedInput() throws -> JSONValue? {
         switch (self.text, self.input) {
-        case ("-", nil): return .string(try readText("-", limit: AgentLimits.valueBytesMax))
+        case ("-", nil): return .string(try readText("-", limit: AgentLimits.valueBytesMax, saved: self.saved))
         case (let text?, nil): return .string(text)
         case (nil, let json?):
             guard let value = try? JSON.decode(JSONValue.self, from: json.utf8) else {

@@ -300,7 +300,8 @@ struct PackageSources {
 
     static func text(_ path: String) -> String {
         guard ProjectArchive.isFile(path), let bytes = FileManager.default.contents(atPath: path) else { return "" }
-        return EnvFile.decode(Array(bytes))
+        // The installer may take a file that is not valid, so its ASCII must still be checked.
+        return (try? TextEncoding.decode(Array(bytes))) ?? String(decoding: bytes, as: UTF8.self)
     }
 
     private static func json(_ text: String) -> JSONValue {

@@ -1,3 +1,7 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshKnowledge
+
 /// The variables of a `.env` file, in the dialect that python-dotenv, Compose and shells have in common.
 struct EnvFile: Equatable, Sendable {
     /// A `${NAME}` that no earlier line has set.
@@ -19,7 +23,11 @@ struct EnvFile: Equatable, Sendable {
     /// - Parameter inherited: what `${NAME}` means. With `prefersOwn`, that applies only if no earlier line sets it.
     init(bytes: [UInt8], inherited: [String: String], prefersOwn: Bool = false) {
         self.prefersOwn = prefersOwn
-        let text = Self.decode(bytes).replacing("\r\n", with: "\n").replacing("\r", with: "\n")
+        let text: String
+        do { text = try TextEncoding.decode(bytes).withLineFeeds } catch {
+            self.problems = ["\(error.message), so no variable is read; \(error.hint)"]
+            return
+        }
         let lines = text.unicodeScalars.split(separator: "\n", omittingEmptySubsequences: false).map(Array.init)
         var index = 0
         while index < lines.count {
@@ -49,7 +57,7 @@ struct EnvFile: Equatable, Sendable {
         }
         rest = rest.dropFirst()
         let known = self.variables.merging(inherited) { self.prefersOwn || $1.isEmpty ? $0 : $1 }
-        let value: String
+        let value: String?
         if let quote = rest.first(where: { !Self.isBlank($0) }), quote == "\"" || quote == "'" {
             var body = Array(rest.drop(while: Self.isBlank).dropFirst())
             var last = index
@@ -71,8 +79,9 @@ struct EnvFile: Equatable, Sendable {
             while rest.last.map(Self.isBlank) == true { rest = rest.dropLast() }
             value = self.expand(rest, of: name, quote: nil, known)
         }
+        guard let value else { return "write ${NAME} or ${NAME:-default}, or put the value in single quotes" }
         // Linux starts no program with a longer variable.
-        guard !value.utf8.contains(0), value.utf8.count < 120_000 else { return "its value has a NUL or is too long" }
+        guard value.utf8.count < 120_000 else { return "its value is too long" }
         self.variables[Self.string(name)] = value
         return nil
     }
@@ -87,8 +96,10 @@ struct EnvFile: Equatable, Sendable {
     }
 
     /// Single quotes keep their text. A `$` without braces is text too, since passwords have it.
+    ///
+    /// Nil if it has one of the shell's other forms, such as `${NAME:?message}`.
     private mutating func expand(_ text: Text, of variable: Text, quote: Unicode.Scalar?, _ known: [String: String])
-        -> String
+        -> String?
     {
         guard quote != "'" else { return Self.string(text) }
         let escapes: [Unicode.Scalar: String] = ["n": "\n", "r": "\r", "t": "\t", "\"": "\"", "\\": "\\", "$": "$"]
@@ -101,6 +112,12 @@ struct EnvFile: Equatable, Sendable {
             } else if scalar == "$", rest.first == "{", let end = rest.prefix(1024).firstIndex(of: "}") {
                 let parts = Self.string(rest[..<end].dropFirst())
                     .split(separator: ":-", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
+                guard
+                    parts.first?.unicodeScalars.allSatisfy({
+                        Self.isInName($0) && ($0 != "-" || known[parts[0]] != nil)
+                    }) == true,
+                    !parts.dropFirst().joined().contains("${")
+                else { return nil }
                 let use = OuterUse(
                     name: parts.first ?? "", variable: Self.string(variable), hasDefault: parts.count == 2)
                 if self.variables[use.name] == nil { self.outerUses.append(use) }
@@ -112,15 +129,6 @@ struct EnvFile: Equatable, Sendable {
             }
         }
         return result
-    }
-
-    /// Windows editors begin a file with a byte order mark, and PowerShell writes UTF-16.
-    static func decode(_ bytes: [UInt8]) -> String {
-        guard bytes.starts(with: [0xFF, 0xFE]) else {
-            return String(decoding: bytes.dropFirst(bytes.starts(with: [0xEF, 0xBB, 0xBF]) ? 3 : 0), as: UTF8.self)
-        }
-        let units = stride(from: 2, to: bytes.count - 1, by: 2).map { UInt16(bytes[$0]) | UInt16(bytes[$0 + 1]) << 8 }
-        return String(decoding: units, as: UTF16.self)
     }
 
     private static func string(_ text: Text) -> String { String(String.UnicodeScalarView(text)) }

@@ -115,11 +115,10 @@ struct EvalCommand: DataDirectoryCommand {
         }
         let bytes = try readInput(self.file, limit: CaseFile.bytesMax, fix: "split the file")
         do {
-            let file = try CaseFile(bytes, name: self.file, encoding: self.text.encoding)
-            if file.isGuessed { EncodingOption.warnOfGuess(in: self.fileName) }
-            return file.cases
+            return try CaseFile(bytes, name: self.file, encoding: self.text.encoding).cases
         } catch {
-            throw CommandFailure(error.all.map { "\(self.fileName): \($0)" }.joined(separator: "\n  "), status: .usage)
+            let texts = error.all.map { "\(self.fileName): \($0.text(withOption: "--encoding"))" }
+            throw CommandFailure(texts.joined(separator: "\n  "), status: .usage)
         }
     }
 

@@ -1,3 +1,5 @@
+internal import CWidth
+internal import Glibc
 internal import MeshAPI
 
 /// Text in columns that fits a width: numbers to the right, what can be shortened is shortened, with an ellipsis.
@@ -53,7 +55,7 @@ public struct Table: Sendable {
     private func layout(_ limit: Int?) -> (kept: [Int], widths: [Int]) {
         var kept = Array(self.columns.indices)
         var widths = self.columns.indices.map { index in
-            self.rows.reduce(self.columns[index].title.count) { max($0, $1[index].count) }
+            self.rows.reduce(self.columns[index].title.count) { max($0, displayWidth(of: $1[index])) }
         }
         guard let limit else { return (kept, widths) }
         let width = { (widths: [Int]) in kept.map { widths[$0] }.reduce(Self.gap * (kept.count - 1), +) }
@@ -81,7 +83,7 @@ public struct Table: Sendable {
             if index != kept.first { line += String(repeating: " ", count: Self.gap) }
             let text = shortened(cells[index], to: widths[index])
             let styled = (styles[index] ?? .plain).applied(to: text, color: color)
-            let padding = String(repeating: " ", count: widths[index] - text.count)
+            let padding = String(repeating: " ", count: widths[index] - displayWidth(of: text))
             line += self.columns[index].isRight ? padding + styled : styled + padding
         }
         while line.hasSuffix(" ") { line.removeLast() }
@@ -90,5 +92,18 @@ public struct Table: Sendable {
 }
 
 private func shortened(_ text: String, to width: Int) -> String {
-    text.count <= width ? text : text.prefix(max(0, width - 1)) + "…"
+    guard displayWidth(of: text) > width else { return text }
+    var room = width - 1
+    return text.prefix { character in
+        room -= displayWidth(of: String(character))
+        return room >= 0
+    } + "…"
+}
+
+/// The string is not kept.
+private let hasUnicodeLocale = unsafe setlocale(LC_CTYPE, "C.UTF-8") != nil
+
+/// The number of columns that a terminal gives the text.
+private func displayWidth(of text: String) -> Int {
+    text.unicodeScalars.reduce(0) { $0 + ($1.isASCII || !hasUnicodeLocale ? 1 : abs(Int(wcwidth(wchar_t($1.value))))) }
 }

@@ -89,12 +89,16 @@ func readInput(_ path: String, limit: Int, fix: String = "") throws -> [UInt8] {
     }
 }
 
-/// Like `readInput`, for text in any of the usual encodings.
-func readText(_ path: String, limit: Int) throws -> String {
-    let bytes = try readInput(path, limit: limit)
-    do { return try TextEncoding.decode(bytes) } catch {
-        throw CommandFailure(
-            "\(path == "-" ? "standard input" : path): \(error.message)", hint: error.hint, status: .usage)
+/// Like `readInput`, for text.
+func readText(_ path: String, limit: Int, saved: EncodingOption? = nil) throws -> String {
+    try decodeText(readInput(path, limit: limit), of: path, saved: saved)
+}
+
+/// - Parameter saved: nil for a command without that option.
+func decodeText(_ bytes: [UInt8], of path: String, saved: EncodingOption?) throws -> String {
+    do { return try TextEncoding.decode(bytes, as: saved?.encoding) } catch {
+        let hint = saved == nil ? error.hint : TextEncoding.hint(error.hint, orUse: "--encoding")
+        throw CommandFailure("\(path == "-" ? "standard input" : path): \(error.message)", hint: hint, status: .usage)
     }
 }
 

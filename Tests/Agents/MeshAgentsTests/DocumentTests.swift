@@ -1,4 +1,5 @@
 import MeshAPI
+import MeshCore
 import Testing
 
 @testable import MeshAgents
@@ -24,21 +25,22 @@ import Testing
         let windows = Array("Gr".utf8) + [0xF6, 0xDF] + Array("e: 5 ".utf8) + [0x80, 0x20, 0x93] + "net".utf8 + [0x94]
         let little = text.utf16.flatMap { [UInt8($0 & 0xFF), UInt8($0 >> 8)] }
         let big = text.utf16.flatMap { [UInt8($0 >> 8), UInt8($0 & 0xFF)] }
-        for bytes in [[0xEF, 0xBB, 0xBF] + text.utf8, windows, [0xFF, 0xFE] + little, little, [0xFE, 0xFF] + big] {
-            #expect(try PlainText.decode(bytes) == (text, bytes == windows))
+        let western = try TextEncoding(named: "ISO-8859-1")
+        for bytes in [[0xEF, 0xBB, 0xBF] + text.utf8, windows, [0xFF, 0xFE] + little, [0xFE, 0xFF] + big] {
+            #expect(try TextEncoding.decode(bytes, as: western) == text)
         }
-        #expect(try PlainText.decode(Array(text.utf8) + [0x0A] + windows).text == text + "\n" + text)
-        #expect(PlainText.withLineFeeds("a\r\n\r\nb\rc\n") == "a\n\nb\nc\n")
+        #expect(try TextEncoding.decode(Array("aß".utf8.dropLast()), isWhole: false) == "a")
+        #expect("a\r\n\r\nb\rc\n".withLineFeeds == "a\n\nb\nc\n")
     }
 
     @Test("binary data and unknown encodings are refused, and a declared one is obeyed")
     func refusals() throws {
-        #expect(throws: AgentError.self) { try PlainText.decode([0x89, 0x50, 0x4E, 0x47, 0]) }
-        #expect(throws: AgentError.self) { try PlainText.decode(Array(0xE0...0xFF)) }
+        #expect(throws: MeshError.self) { try TextEncoding.decode([0x61, 0, 0x62, 0]) }
+        #expect(throws: MeshError.self) { try TextEncoding.decode(Array(0xE0...0xFF)) }
         let page = Array(#"<meta charset="ISO-8859-2">"#.utf8) + [0xB3]
-        #expect(try PlainText.decode(page, declared: HTMLText.charset(of: page)).text.last == "ł")
-        #expect(throws: AgentError.self) { try PlainText.decode(page, declared: "no-such-encoding") }
-        #expect(throws: AgentError.self) { try PlainText.decode([0x81, 0x20], named: NamedEncoding("gbk")) }
+        #expect(try TextEncoding.decode(page, as: HTMLPage.encoding(of: page)).last == "ł")
+        #expect(throws: MeshError.self) { try TextEncoding(named: "no-such-encoding") }
+        #expect(throws: MeshError.self) { try TextEncoding.decode([0x81, 0x20], as: TextEncoding(named: "gbk")) }
     }
 
     @Test(

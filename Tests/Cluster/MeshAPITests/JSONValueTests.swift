@@ -78,7 +78,7 @@ func parse(_ text: String) throws -> JSONValue { try JSON.decode(from: text.utf8
     @Test("a byte order mark, UTF-16, trailing commas and repeated keys are read as before")
     func lenient() throws {
         #expect(try parse("\u{FEFF}{\"a\":[1,],\"a\":2,}") == ["a": [1]])
-        #expect(try JSON.decode(from: "[1]".utf8.flatMap { [$0, 0] }) as JSONValue == [1])
+        #expect(try JSON.decode(from: [0xFF, 0xFE] + "[1]".utf8.flatMap { [$0, 0] }) as JSONValue == [1])
     }
 
     @Test("raw JSON loses its padding and nothing else")

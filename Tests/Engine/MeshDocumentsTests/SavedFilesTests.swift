@@ -16,16 +16,18 @@ struct SavedFilesTests {
         let text = mark + ["a: é👋", "---", "b: |", "  c", ""].joined(separator: newline)
         let little = text.utf16.flatMap { [UInt8($0 & 0xFF), UInt8($0 >> 8)] }
         let big = text.utf16.flatMap { [UInt8($0 >> 8), UInt8($0 & 0xFF)] }
-        for bytes in [Array(text.utf8), little, big] { #expect(try self.json(bytes) == [["a": "é👋"], ["b": "c\n"]]) }
+        for bytes in [Array(text.utf8)] + (mark.isEmpty ? [] : [little, big]) {
+            #expect(try self.json(bytes) == [["a": "é👋"], ["b": "c\n"]])
+        }
     }
 
     @Test("UTF-16 that arrives in pieces is cut between characters")
     func pieces() throws {
-        let encoding = TextEncoding.wide(unitBytes: 2, isBigEndian: false)
+        let encoding = try TextEncoding(named: "UTF-16LE")
         var (pending, text): ([UInt8], [UInt8]) = ([], [])
         for byte in "a👋b".utf16.flatMap({ [UInt8($0 & 0xFF), UInt8($0 >> 8)] }) {
             pending.append(byte)
-            text += try encoding.takeUTF8(from: &pending, isAtEnd: false)
+            text += try encoding.takeUTF8(from: &pending, isLossy: false)
         }
         #expect(text == Array("a👋b".utf8))
     }

@@ -32,6 +32,16 @@ class PageHandler(Handler):
         self.send_status(self.server.reply_to(Request(self.path, self.headers, {}))[0])
 
 
+class BytesHandler(Handler):
+    def do_GET(self):
+        kind, body = self.server.reply_to(Request(self.path, self.headers, {}))[0]
+        self.send_response(200)
+        self.send_header("Content-Type", kind)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+
 class Tools(MemoryCase):
     serves_tcp = True
 
@@ -60,7 +70,8 @@ class Tools(MemoryCase):
             now = json.loads(self.use(agent, "datetime_now", timezone="Pacific/Marquesas"))
             self.assertEqual(datetime.datetime.fromisoformat(now["datetime"]).timestamp(), now["unix"])
             self.assertTrue(now["datetime"].endswith("-09:30"))
-        self.assertIn("does not know the time zone", self.use(agent, "datetime_now", timezone="Mars/Olympus"))
+        for zone in "Mars/Olympus", "leapseconds":
+            self.assertIn("does not know the time zone", self.use(agent, "datetime_now", timezone=zone))
         self.assertEqual(self.use(agent, "json_transform", data=[1, 2], template="{{ data | sum }}"), "3")
         self.use(agent, "cache_store", session="a", action="set", key="k", value=[1])
         values = [self.use(agent, "cache_store", session=session, action="get", key="k") for session in "ab"]
@@ -128,6 +139,22 @@ class Tools(MemoryCase):
             "not a public address", self.use(agent, "web_scrape", url=f"http://localhost:{away.server_port}/")
         )
         self.assertEqual(len(pages.requests), 2)
+
+    def test_a_body_is_read_in_the_encoding_that_is_named(self):
+        names = "web_scrape", "http_request"
+        agent = self.agent_with(*(builtin(name, allow_localhost=True, max_response_bytes=40) for name in names))
+        for tool, kind, body, said in [
+            ("web_scrape", "text/html; charset=Shift_JIS", "<meta charset=gbk>営業".encode("shift_jis"), "^営業$"),
+            ("web_scrape", "text/html", "<meta charset=windows-1251>Заказ".encode("cp1251"), "^Заказ$"),
+            ("web_scrape", "text/plain", ("€" * 20).encode(), "^€{13}$"),
+            ("web_scrape", "text/html", b"\nGr\xf6\xdfe", "^Error: .*line 2 is not UTF-8"),
+            ("http_request", 'application/json; charset="ISO-8859-1"', b'["\xf6"]', r'"content":\["ö"\]'),
+            ("http_request", "image/png", b"\x89PNG\0", '^{"code":200,"error":".*not text'),
+        ]:
+            with self.subTest(body):
+                arguments = {"url": self.serve(BytesHandler, [[(kind, body)]]).url}
+                arguments |= {"method": "GET"} if tool == "http_request" else {}
+                self.assertRegex(self.use(agent, tool, **arguments), said)
 
     def test_wikipedia(self):
         site = self.serve(PageHandler, [[Status(200, {"title": "C++", "extract": "A language."})]])

@@ -25,8 +25,8 @@ class Documents(DocumentCase):
         good = {
             "kb/a.PDF": (pdf("Seven years."), "Seven years."),
             "kb/b.docx": (docx("Größe &amp; Maß"), "Größe & Maß"),
-            "kb/c.html": (b"<script>x()</script><p>caf\xe9 &euro;", "café €"),
-            "kb/d.csv": ("Art;Maß\r\nHut;groß\r\n".encode("cp1252"), "Art;Maß\nHut;groß"),
+            "kb/c.html": (b"<meta charset=latin1><script>x()</script><p>caf\xe9 &euro;", "café €"),
+            "kb/d.csv": ("Art;Maß\r\nHut;groß\r\n".encode("utf-8-sig"), "Art;Maß\nHut;groß"),
             "kb/e.txt": ("Öffnet um neun.\r\n".encode("utf-16"), "Öffnet um neun."),
         }
         others = {"kb/logo.png": PNG, "kb/~$b.docx": b"\0", "kb/broken.docx": b"PK", "kb/scan.pdf": pdf("")}

@@ -425,7 +425,7 @@ class Evaluation(EvalCase):
         lines = "\r\n\r\n".join(map(json.dumps, cases))
         files = [
             ("a.csv", sheet(",").encode("utf-8-sig")),
-            ("a.csv", sheet(";", above=[["Cases of May"], []]).encode("cp1252")),
+            ("a.csv", sheet(";", above=[["Cases of May"], []]).encode()),
             ("a.txt", sheet("\t").encode("utf-16")),
             ("a.csv", "sep=|\r\n" + sheet("|")),
             ("a.yaml", yaml),

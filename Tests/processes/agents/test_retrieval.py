@@ -213,58 +213,88 @@ class Encodings(DocumentCase):
         self.assertEqual(response.status, status, response.body)
         return response.json
 
-    def test_a_document_is_read_in_the_named_encoding_unless_it_is_unicode(self) -> None:
+    def test_a_document_is_read_in_the_named_encoding_unless_it_has_a_byte_order_mark(self) -> None:
         docs = self.pipeline()
         for encoding, text in (*self.TEXTS, ("iso-2022-jp", "山田")):
-            for saved in encoding, "utf-8", "utf-16":
+            for saved in encoding, "utf-8-sig", "utf-16":
                 with self.subTest(encoding, saved=saved):
                     self.assertFalse(self.put(docs, text.encode(saved), encoding=encoding).get("warnings"))
                     self.assertEqual(self.stored(docs), {"a.txt": text.strip()})
         self.assertIn("not known", self.put(docs, b"a", 400, encoding="klingon")["error"]["message"])
-        self.assertIn("not text in gbk", self.put(docs, b"a\x81", 400, encoding="gbk")["error"]["message"])
+        self.assertIn("line 2 is not", self.put(docs, b"a\nb\x81", 400, encoding="gbk")["error"]["message"])
+        for content in "a\nGröße".encode("cp1252"), b"a\nb\0":
+            error = self.put(docs, content, 400)["error"]
+            self.assertRegex(f"{error['message']}; {error['hint']}", "^line 2 is not .*UTF-8; .*parameter encoding")
 
-    def test_a_guess_gets_a_warning_and_a_declared_charset_none(self) -> None:
-        docs, page = self.pipeline(), "<meta charset={}><p>{}"
-        for source, content, text, is_guessed in [
-            ("a.txt", "Größe".encode("cp1252"), "Größe", True),
-            ("b.html", "<p>Größe".encode("cp1252"), "Größe", True),
-            ("c.html", page.format("iso-8859-1", "Größe").encode("cp1252"), "Größe", False),
-            ("d.html", page.format("windows-1251", "Заказ").encode("cp1251"), "Заказ", False),
-        ]:
-            warnings = self.put(docs, content, source=source).get("warnings") or []
-            self.assertEqual((self.stored(docs)[source], "Windows-1252" in "".join(warnings)), (text, is_guessed))
+    def test_a_page_is_read_as_browsers_read_it(self) -> None:
+        docs = self.pipeline()
+        labels = [("iso-8859-1", "cp1252", "5 €"), ("shift_jis", "cp932", "①髙~"), ("gb2312", "gbk", "镕")]
+        labels += [("ks_c_5601-1987", "cp949", "똠"), ("euc-kr", "cp949", "똠"), ("iso-8859-9", "cp1254", "“ğ”")]
+        labels += [("utf-16", "utf-8", "é"), ("none", "utf-8", "é")]
+        pages = {f"<meta charset={label}><p>{text}".encode(codec): text for label, codec, text in labels}
+        pages |= {
+            page.encode(): text
+            for page, text in {
+                "<!-- <meta charset=gbk> --><script charset=gbk></script>é &leq; &half; &checkmark;": "é ≤ ½ ✓",
+                "<del>20</del><ins>15</ins>, <b hidden>9</b>40, <i style='display: none'>9</i>7": "~~20~~15, 40, 7",
+                "<table><tr><td rowspan=2>a<td colspan=2>b<td>c<tr><td>1<td>2<td>3": "a | b | | c\n| 1 | 2 | 3",
+                "<head><script src='a.js'/></head><body>XHTML</body>": "XHTML",
+                "<span>" * 20_000 + "deep": "deep",
+            }.items()
+        }
+        for page, text in pages.items():
+            with self.subTest(text):
+                self.put(docs, page, source="a.html")
+                self.assertEqual(self.stored(docs), {"a.html": text})
 
-    def test_commands_warn_of_a_guess_and_take_an_encoding(self) -> None:
+    def test_a_page_that_defeats_the_parser_does_not_stop_the_node(self) -> None:
+        docs = self.pipeline()
+        path = f"/v1/rag/pipelines/{docs}/documents?source=a.html"
+        # Version 0.10 of libgumbo aborts on it, and later ones read it.
+        self.assertIn(self.node.request("PUT", path, b"<table><svg><select><title><select><td>").status, (200, 400))
+        self.assertIn("CPU time", self.put(docs, b"<div>" * 200_000, 413, source="a.html")["error"]["message"])
+        self.assertEqual(self.put(docs, b"<p>Fine", source="a.html")["chunks"], 1)
+
+    def test_commands_refuse_other_text_until_they_get_its_encoding(self) -> None:
         encoding, text = self.TEXTS[0]
-        root = self.directory({"rows.csv": f"input\n{text}\n".encode(encoding), "kb/a.txt": text.encode(encoding)})
+        files = {"rows.csv": f"input\n{text}\n".encode(encoding), "kb/b.txt": f"\n{text}".encode(encoding)}
+        root = self.directory(files | {"kb/a.txt": "Größe".encode()})
         model, docs = self.model(["Yes."]), self.pipeline()
         agent = self.agent(model)
-        for command, read in [
-            (["run", agent, "--each", root / "rows.csv"], lambda: model.requests[-1].contents("user")),
-            (["run", agent, "--each", root / "kb"], lambda: model.requests[-1].contents("user")),
-            (["eval", agent, root / "rows.csv"], lambda: model.requests[-1].contents("user")),
-            (["rag", "sync", docs, root / "kb"], lambda: self.stored(docs)),
+
+        def asked() -> list[Any]:
+            return [request.contents("user") for request in model.requests]
+
+        for command, read, texts in [
+            (["run", agent, "--each", root / "rows.csv"], asked, [text]),
+            (["run", agent, "--each", root / "kb"], asked, [text, "Größe"]),
+            (["eval", agent, root / "rows.csv"], asked, [text]),
+            (["rag", "sync", docs, root / "kb"], lambda: self.stored(docs), [text, "Größe"]),
         ]:
             with self.subTest(command):
-                self.assertIn("Windows-1252", self.succeed(self.node.command(*command)).stderr)
-                self.assertNotIn(text, str(read()))
-                self.assertNotIn("1252", self.succeed(self.node.command(*command, "--encoding", encoding)).stderr)
-                self.assertIn(text, str(read()))
+                model.requests.clear()
+                result = self.node.command(*command)
+                self.assertNotEqual(result.returncode, 0)
+                self.assertRegex(result.stderr, "line 2 is not UTF-8; .* with --encoding")
+                self.succeed(self.node.command(*command, "--encoding", encoding))
+                for each in texts:
+                    self.assertIn(each, str(read()))
         self.refuse(self.node.command("eval", agent, root / "rows.csv", "--encoding", "klingon"), 2, "klingon")
 
-        sheet = (root / "rows.csv").read_bytes()
-        guessed, named = (
-            self.node.request("POST", f"/v1/cases?name=a.csv{query}", sheet).json
+        attach = "run", agent, "Look", "--file", root / "kb/b.txt"
+        self.assertIn("b.txt: line 2 is not UTF-8", self.node.command(*attach).stderr)
+        self.succeed(self.node.command(*attach, "--encoding", encoding))
+        self.assertIn(text, str(model.requests[-1].body))
+        self.assertIn(
+            "line 2 is not UTF-8", self.use(self.agent_with(self.read_file(root)), "read_file", path="rows.csv")
+        )
+
+        refused, named = (
+            self.node.request("POST", f"/v1/cases?name=a.csv{query}", files["rows.csv"]).json
             for query in ("", f"&encoding={encoding}")
         )
-        self.assertIn("Windows-1252", guessed["warnings"][0])
-        self.assertEqual((named["cases"][0]["input"], named.get("warnings")), (text, None))
-
-    def test_a_run_and_its_model_hear_of_a_guess(self) -> None:
-        root = self.directory({"a.txt": "Größe".encode("cp1252")})
-        self.assertIn("Windows-1252", self.use(self.agent_with(self.read_file(root)), "read_file", path="a.txt"))
-        result = self.node.command("run", self.agent(self.model(["Yes."])), "Look", "--file", root / "a.txt", "--json")
-        self.assertIn("Windows-1252", json.dumps(json.loads(self.succeed(result).stdout)["steps"][0]["warnings"]))
+        self.assertIn("parameter encoding", refused["error"]["message"])
+        self.assertEqual(named["cases"][0]["input"], text)
 
 
 class EmbeddingRequests(MemoryCase):

@@ -73,7 +73,7 @@ class Using(SkillCase):
 
     def test_skills_may_lie_in_categories(self):
         files = {
-            "office/paper/forms/SKILL.md": skill_file("forms", body="Ask Zoë.").replace("\n", "\r\n").encode("cp1252"),
+            "office/paper/forms/SKILL.md": skill_file("forms", body="Ask Zoë.").replace("\n", "\r\n").encode("utf-16"),
             "office/paper/forms/fields.md": "Name first.".encode("utf-16"),
             "office/paper/forms/logo.png": PNG,
             "office/paper/forms/sample/SKILL.md": skill_file("sample"),
@@ -93,6 +93,15 @@ class Using(SkillCase):
         self.assertEqual((charts[-5:], sales[-5:]), ("bars.", "pies."))
         self.assertEqual(others[:4], ["SKILL.md", "Name first.", "Name first.", "1\tName first."])
         self.assertIn(PNG_URL, json.dumps(self.obedient.requests[-1].body))
+
+    def test_a_skill_that_is_not_utf8_is_left_out_with_its_line(self):
+        files = {
+            "skills/a/SKILL.md": skill_file("a", body="Ask Zoë.").encode("cp1252"),
+            "skills/b/SKILL.md": skill_file("b"),
+        }
+        self.assertRegex(
+            self.apply(self.project(files) / "agent.yaml").stderr, r"skill a is left out.*line \d is not UTF-8"
+        )
 
     def test_the_model_is_not_offered_a_skill_with_disable_model_invocation(self):
         def flagged(**values):

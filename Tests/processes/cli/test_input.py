@@ -2,6 +2,7 @@
 
 import gzip
 import json
+import re
 import socket
 
 from support import PATIENCE, ROOT, NodeCase, actor_yaml
@@ -23,10 +24,18 @@ class Files(NodeCase):
 
     def test_a_configuration_may_have_a_byte_order_mark_or_be_utf16(self):
         for encoding in ("utf-8-sig", "utf-16"):
-            file = self.save("config.yaml", "name: node-a\nzone: eu-1\nmemory: 64Mi\n".encode(encoding))
+            file = self.save(
+                "config.yaml", "name: node-a\nzone: eu-1\nmemory: 64Mi\nno-replicas: True\n".encode(encoding)
+            )
             shown = self.succeed(self.mesh.command("config", "--config", file)).stdout
             for value in ("node-a", "eu-1", "64MiB"):
                 self.assertIn(value, shown)
+
+    def test_columns_stay_in_line_after_wide_characters(self):
+        for key in "wide.abcd", "wide.漢字", "wide.👍ab":
+            self.cli("kv", "set", key, "1")
+        rows = self.cli("kv", "list", "wide.").splitlines()[1:]
+        self.assertEqual((len(rows), len({re.search(" +", row)[0] for row in rows})), (3, 1))
 
     def test_two_files_are_both_applied(self):
         first, second = (self.save(f"{name}.yaml", actor_yaml(name)) for name in ("first", "second"))

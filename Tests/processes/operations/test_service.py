@@ -78,6 +78,8 @@ class Notifications(MeshCase):
         self.mesh.create("other").stop()
         manager = self.manager()
         node = self.mesh.node("lonely", environment=manager.environment(WATCHDOG_USEC="1000000"))
+        # As PowerShell saves it.
+        self.mesh.token_file.write_text(self.mesh.token_file.read_text(), encoding="utf-16")
         node.start("--join", "127.0.0.1:1", "--token-file", self.mesh.token_file, wait=False)
         more = lambda: [line for line in manager.lines if line.startswith("EXTEND_TIMEOUT_USEC=")]
         wait_until("it asks twice", lambda: len(more()) >= 2)
@@ -85,6 +87,7 @@ class Notifications(MeshCase):
         # A reload is no end of the start.
         node.process.send_signal(signal.SIGHUP)
         node.wait_until("it is reloaded", lambda: "reloaded" in node.log.read_text())
+        self.assertNotIn("nothing was reloaded", node.log.read_text())
         asked = len(more())
         wait_until("it asks again", lambda: len(more()) > asked)
         self.assertNotIn("READY=1", manager.lines)

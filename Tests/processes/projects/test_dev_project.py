@@ -29,6 +29,7 @@ LINES = {
     "sk-secret without a name": {},
     'T_OPEN="never closed': {},
     "T_LAST=z": {"T_LAST": "z"},
+    "T_NEED=${T_LAST:?set it}\nT_IF=${T_LAST:+a}\nT_OR=${T_LAST-a}\nT_NESTED=${T_NONE:-${T_LAST}}": {},
 }
 
 
@@ -166,7 +167,8 @@ class DevProject(MeshCase):
         self.start()
         expected = {name: value for each in LINES.values() for name, value in each.items()}
         self.assertEqual(json.loads(self.output("env")), expected)
-        for note in "line 16 is skipped", "line 17 is skipped", "T_SHELL keeps the value of the shell":
+        skipped = [f"line {number} is skipped" for number in (16, 17, 19, 20, 21, 22)]
+        for note in *skipped, "T_SHELL keeps the value of the shell":
             self.assertIn(note, self.dev.text())
         self.assertNotIn("sk-secret", self.dev.text())
 

@@ -18,11 +18,14 @@ def report(data, *options):
 class SalesReport(unittest.TestCase):
     def test_each_form_of_a_file_gives_the_same_table(self):
         forms = [(",", "4.50"), (";", "4,50"), ("\t", "4.5")]
-        for encoding, (delimiter, price) in itertools.product(["utf-8-sig", "cp1252", "utf-16"], forms):
+        for encoding, (delimiter, price) in itertools.product(["utf-8-sig", "utf-16"], forms):
             rows = [["Region", "Units ", "Price"], ["Süd", "2", price], ["A|B", "1", "3"], ["", "", ""]]
             result = report("".join(delimiter.join(row) + "\r\n" for row in rows).encode(encoding))
             with self.subTest(encoding=encoding, delimiter=delimiter):
                 self.assertEqual(result.stdout.decode().splitlines()[2:], ["| Süd | 9.00 |", r"| A\|B | 3.00 |"])
+
+    def test_another_encoding_is_refused_with_its_line(self):
+        self.assertIn(b"line 2 is not UTF-8", report("region,units,price\nSüd,1,2".encode("cp1252")).stderr)
 
     def test_a_number_that_can_have_no_thousands_separator_is_read(self):
         for price, revenue in {".99": "7.92", "0,125": "1.00", "5E-02": "0.40", "1000,125": "8,001.00"}.items():

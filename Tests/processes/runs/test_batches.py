@@ -1,6 +1,7 @@
 """`meshnode run --each`: what it reads and writes, whose rights it has, and what a retry runs."""
 
 import csv
+import io
 import json
 import unittest
 
@@ -14,12 +15,37 @@ class Batches(BatchCase):
         inputs = [{"order_id": "007", "price": 1234.5, "count": 2000, "paid": True}, {"order_id": "é", "price": -0.25}]
         for name, content in {
             "a.csv": '\ufefforder_id,price,count,paid\r\n007,"1,234.50",2000,TRUE\r\n,,,\r\né,-.25\r\n',
-            "b.csv": "Orders;;;\nOrder ID;Price;Count;Paid;\n007;1.234,5;2.000;yes;\né;-0,25;;;\n".encode("cp1252"),
+            "b.csv": "Orders;;;\nOrder ID;Price;Count;Paid;\n007;1.234,5;2.000;yes;\né;-0,25;;;\n",
             "c.jsonl": "\n\n".join(map(json.dumps, inputs)).encode("utf-16"),
             "d.yaml": "- {order_id: '007', price: 1234.5, count: 2000, paid: true}\n- order_id: é\n  price: -0.25\n",
         }.items():
             with self.subTest(name):
                 self.assertEqual(self.column(self.each("order", name, content), "input"), inputs)
+
+    def test_a_sheet_gives_the_same_rows_however_it_is_saved(self):
+        texts = ["  if a:\r\n    b, c; d ", 'The 12" lid é', '"Best" pot']
+        inputs = [{"order_id": text, "price": 1.5} for text in texts]
+
+        def sheet(**dialect):
+            saved = io.StringIO()
+            csv.writer(saved, **dialect).writerows([["order_id", "price"], *([text, 1.5] for text in texts)])
+            return saved.getvalue()
+
+        first, *others = sheet(quoting=csv.QUOTE_ALL).split('"1.5"\r\n', 1)
+        for name, content, *flags in [
+            ("excel.csv", sheet(delimiter=";").encode("cp1252"), "--encoding", "windows-1252"),
+            ("mac.csv", sheet(lineterminator="\r").encode("mac-roman"), "--encoding", "macintosh"),
+            ("unicode.txt", sheet(delimiter="\t").encode("utf-16")),
+            ("joined.csv", f'{first}" 1.5 "\n\ufeff"order_id","price"\n{others[0]}'),
+            ("typed.csv", f'sep=|\r\norder_id | price\n "{texts[0]}" | 1.5\n\n{texts[1]}|1.5\n{texts[2]}|1.5'),
+        ]:
+            with self.subTest(name):
+                self.assertEqual(self.column(self.each("order", name, content, *flags), "input"), inputs)
+
+    def test_every_line_of_a_list_runs(self):
+        lines = ["- Where is order #7?", '"Best pot, ever', "# 2", 'The 12"']
+        self.assertEqual(self.column(self.each("same", "list.txt", "\r\n\r\n".join(lines)), "input"), lines)
+        self.assertIn("line 1, 'Why?', is the header", self.each("same", "list.csv", "Why?\nHow?\n").stderr)
 
     def test_mistakes_start_nothing(self):
         before = self.get("/v1/runs?agent=order")
@@ -29,6 +55,16 @@ class Batches(BatchCase):
             ("a.csv", "order_id,price\na,1,5\n", "no column"),
             ("a.csv", "order_id,price\na,1\nTotal,1\n", "is a total"),
             ("a.csv", "order_id,price\n", "no inputs"),
+            ("a.csv", "order_id,price\r\né,1\r\n".encode("cp1252"), "line 2 is not UTF-8"),
+            ("a.csv", "order_id,price\na,1\n".encode("utf-16-le"), "--encoding"),
+            ("a.tsv", 'price\torder_id\n1\t"Best pot\n2\tsmall\n3\tThe 12" lid\n', "line 2: a quoted cell"),
+            ("a.tsv", 'price\torder_id\n1\t"Best pot\n2\tA lid of 12"\n', "line 2: a quoted cell"),
+            ("a.tsv", 'order_id\n"Best pot\nA lid of 12"\n', "line 2: a quoted cell"),
+            ("a.csv", 'price,order_id\r1,"Best pot\r2,The 12" lid\r', "line 2: a quoted cell"),
+            ("a.csv", 'price,order_id\n1,"say \\"hi\\""\n', "line 2: a quoted cell"),
+            ("a.csv", "Here it is:\n```csv\norder_id,price\na,1\n```\n", "line 2: this is a Markdown fence"),
+            ("a.csv", "price,order_id\n1,a\n2\n", "line 3: the row ends before the column 'order_id'"),
+            ("a.csv", ",order_id,price\n0,a,1\nurgent,b,2\n", "line 3: a cell has no column"),
             ("a.yaml", "---\norder_id: a\nprice: 1\n" * 300 + "---\nprice: 1\n", "line 902"),
         ]:
             result = self.each("order", name, content)

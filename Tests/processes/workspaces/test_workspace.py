@@ -192,7 +192,7 @@ class Inputs(WorkspaceCase):
 
     def test_a_redacted_text_keeps_its_form_and_all_are_told(self):
         text = 'name,mail\r\nZoë,"{}"\r\n'
-        for encoding in "utf-8", "utf-8-sig", "latin-1":
+        for encoding in "utf-8", "utf-8-sig":
             with self.subTest(encoding):
                 given = attached("a.csv", text.format("zoe@example.com").encode(encoding))
                 run, _, told = self.given(given, guardrails=REDACTING)
@@ -201,6 +201,11 @@ class Inputs(WorkspaceCase):
                 for said in warnings(run), told:
                     self.assertIn("input guardrail has redacted parts of a.csv", said)
                 self.assertNotIn("zoe@", told)
+
+    def test_a_text_that_the_guardrails_cannot_read_is_refused(self):
+        files = [attached("a.csv", "name\nZoë\n".encode("latin-1"))]
+        run = self.ask(self.coder(guardrails=REDACTING), rounds(), "failed", files=files)
+        self.assertIn("line 2 is not UTF-8", run["error"]["message"])
 
     def test_a_document_with_a_match_is_replaced_by_its_text(self):
         for name, data in ("a.docx", docx("Ask zoe@example.com")), ("a.csv", "Ask zoe@example.com".encode("utf-16")):
@@ -220,7 +225,7 @@ class Inputs(WorkspaceCase):
     def test_other_files_keep_their_bytes(self):
         files = {
             "clean.docx": docx("Nothing to hide"),
-            "clean.csv": "Zoë,1\r\n".encode("latin-1"),
+            "clean.csv": "Zoë,1\r\n".encode("utf-16"),
             "a.gz": gzip.compress(b"zoe@example.com", 0),
             "a.sqlite": b"SQLite format 3\0\xff zoe@example.com \0",
         }

@@ -20,10 +20,8 @@ MARK = "\ufeff"
 ENCODINGS = {
     "utf8": ("", "utf-8"),
     "marked": (MARK, "utf-8"),
-    "western": ("", "cp1252"),
     "utf16le": (MARK, "utf-16-le"),
     "utf16be": (MARK, "utf-16-be"),
-    "unmarked": ("", "utf-16-le"),
     "utf32le": (MARK, "utf-32-le"),
     "utf32be": (MARK, "utf-32-be"),
 }
@@ -63,9 +61,7 @@ class Encodings(TextCase):
         self.begin(files := variants(self.TEXT))
         *shown, found = self.use(*map(read, files), search("^Müller.*€$"))
         for name, said in zip(files, shown, strict=True):
-            lines = said.split("\n")
-            self.assertEqual(lines[:3], ["1\tname", "2\tMüller pays 5 €", "3\tend"], name)
-            self.assertEqual(["Windows-1252" in line for line in lines[3:]], [True] * name.startswith("western"))
+            self.assertEqual(said, "1\tname\n2\tMüller pays 5 €\n3\tend", name)
         self.assertEqual(found.split("\n"), [f"{name}:2:Müller pays 5 €" for name in sorted(files)])
 
     def test_edit_and_write_keep_the_encoding_and_the_line_ends(self):
@@ -80,15 +76,16 @@ class Encodings(TextCase):
 
     def test_the_other_lines_of_a_mixed_file_keep_their_bytes(self):
         mixed = b"caf\xc3\xa9\nZo\xeb\r\nx\r\ny\nlast"
-        self.begin({"edited": mixed, "written": mixed, "twice": "x\r\ny\r\nx\ny\n"})
+        self.begin({"edited": mixed, "written": mixed.replace(b"\xeb", b"e"), "twice": "x\r\ny\r\nx\ny\n"})
         self.use(
-            edit("edited", "café\nZoë\nx\ny", "café\nZoë é\nx\ny"),
-            write("written", "café\nZoë\nx\nnew\ny\nlast"),
+            edit("edited", "café\nZo", "cafés\nZo"),
+            edit("edited", "x\ny", "x\nz\ny"),
+            write("written", "café\nZoe\nx\nnew\ny\nlast"),
             edit("twice", "x\ny", "1\n2\n3", replace_all=True),
         )
         wanted = {
-            "edited": b"caf\xc3\xa9\nZo\xeb \xe9\r\nx\r\ny\nlast",
-            "written": b"caf\xc3\xa9\nZo\xeb\r\nx\r\nnew\ny\nlast",
+            "edited": b"caf\xc3\xa9s\nZo\xeb\r\nx\r\nz\r\ny\nlast",
+            "written": b"caf\xc3\xa9\nZoe\r\nx\r\nnew\ny\nlast",
             "twice": b"1\r\n2\r\n3\r\n1\n2\n3\n",
         }
         self.assertEqual(self.saved(), wanted)
@@ -96,7 +93,7 @@ class Encodings(TextCase):
     def test_random_edits_agree_with_python(self):
         chance, text = random.Random(89), "start\nZoë\n"
         self.begin(files := variants(text))
-        chosen = ["western.crlf", "utf16be.cr", "marked.crlf"]
+        chosen = ["utf8.crlf", "utf16be.cr", "marked.crlf"]
         calls = []
         for _ in range(25):
             start = chance.randrange(10, len(text) + 1)
@@ -117,20 +114,19 @@ class Encodings(TextCase):
         text = "// 价格表不要修改这一行的内容\nprice = 1\n"
         self.begin({"gbk.c": text.encode("gbk")})
         shown, edited, refused = self.use(read("gbk.c"), edit("gbk.c", "= 1", "= 2"), edit("gbk.c", "= 2", "= 二"))
-        self.assertRegex(shown, "2\tprice = 1\n.*add only ASCII")
+        self.assertRegex(shown, "2\tprice = 1\n.*not UTF-8.*iconv")
         self.assertEqual(edited, "gbk.c: edited at line 2")
         self.assertRegex(refused, "^Error: .*cannot be saved in its encoding")
+        self.assertIn("only in part, and read says why: gbk.c", self.use(search("价格"))[0])
         self.assertEqual(self.saved(), {"gbk.c": text.replace("1", "2").encode("gbk")})
 
     def test_write_does_not_save_misread_letters_as_utf8(self):
         lines = {"gbk": "// 价格表", "shift_jis": "// アイ", "cp1250": "// się", "cp1252": "// Zoë"}
         self.begin(files := {name: f"{line}\nprice = 1\n".encode(name) for name, line in lines.items()})
-        shown = {name: data.decode("cp1252") for name, data in files.items()}
-        for said in self.use(*(write(name, text.replace("\nprice = 1", "二")) for name, text in shown.items())):
+        shown = {name: data.decode(errors="replace") for name, data in files.items()}
+        for said in self.use(*(write(name, text.replace("1", "2")) for name, text in shown.items())):
             self.assertRegex(said, "^Error: .*the file is unchanged.*iconv")
         self.assertEqual(self.saved(), files)
-        self.use(*(write(name, text.replace("1", "2")) for name, text in shown.items()))
-        self.assertEqual(self.saved(), {name: data.replace(b"1", b"2") for name, data in files.items()})
 
     def test_what_cannot_be_kept_is_said_or_refused(self):
         broken = (MARK + "a\n").encode("utf-16-le") + b"x"
@@ -146,14 +142,15 @@ class Encodings(TextCase):
     def test_a_web_page_is_read_in_the_encoding_that_it_declares(self):
         russian = '<meta charset="windows-1251"><p>Привет</p>'.encode("cp1251")
         self.begin({"ru.html": russian, "de.html": '<meta charset="iso-8859-1"><p>Grüße</p>'.encode("cp1252")})
-        found, edited = self.use(search("Привет|Grüße"), edit("de.html", "<p>Grüße", "<p>Süße"))
-        self.assertEqual(found, 'de.html:1:<meta charset="iso-8859-1"><p>Grüße</p>\nru.html:1:Привет')
-        self.assertEqual(edited, "de.html: edited at line 1")
+        found, _, refused = self.use(search("Привет|Grüße"), edit("de.html", "Grü", "Sü"), edit("ru.html", "вет", "二"))
+        self.assertRegex(found, "^de.html:1:<meta .*<p>Grüße</p>\nru.html:1:<meta .*<p>Привет</p>$")
+        self.assertIn("cannot be saved in its encoding", refused)
+        self.assertEqual(self.saved(), {"ru.html": russian, "de.html": b'<meta charset="iso-8859-1"><p>S\xfc\xdfe</p>'})
 
     def test_agents_md_is_decoded_like_any_other_file(self):
         self.name = self.coder()
         short, long = variants("Ask Zoë.\nUse tabs.\n"), variants("Zoë " * 40_000)
-        for name in "marked.crlf", "western.cr", "utf16le.crlf", "utf32be.lf":
+        for name in "marked.crlf", "utf8.cr", "utf16le.crlf", "utf32be.lf":
             for files, ending in (short, "md:\n\nAsk Zoë.\nUse tabs.\n"), (long, "ë Zo\n[The file goes on;"):
                 self.put(self.name, {"AGENTS.md": files[name]})
                 self.use(read("."))

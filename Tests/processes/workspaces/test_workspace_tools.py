@@ -68,8 +68,8 @@ class Tools(ToolCase):
     def test_read(self):
         files = {"src/a.py": "one\ntwo\nthree", "dos": "a\r\nb\r\n", "empty": "", "none": None, "src/l": Link("a.py")}
         files |= {"blob": bytes(range(256)), "old.txt": "Zoë\n".encode("latin-1")}
-        guess = "\n[some lines are not UTF-8, and are read and saved as Windows-1252; "
-        guess += "if letters look wrong, add only ASCII]"
+        note = "\n[the file is not UTF-8, so \ufffd stands for some bytes, which edit keeps; to read them, "
+        note += "first convert the file from its real encoding to UTF-8 with a program such as iconv]"
         self.check(
             files,
             (read("src/a.py"), "1\tone\n2\ttwo\n3\tthree"),
@@ -84,7 +84,7 @@ class Tools(ToolCase):
             (read("A.txt"), "Error: has no A.txt.*src/a.py"),
             (read("dos/a"), "Error: dos is a file"),
             (read("blob"), "Error: blob is binary"),
-            (read("old.txt"), "1\tZoë" + guess),
+            (read("old.txt"), "1\tZo\ufffd" + note),
             (["read", {"file_path": "dos"}], "Error: path"),
         )
 

@@ -93,10 +93,7 @@ struct FileLoader: ChatModel {
                 return ChatFile(name: file.name, mediaType: file.mediaType, bytes: bytes, blob: file.blob)
             }
             let document = try await format.read(bytes, guardian: self.guardian)
-            if document.warnings == [PlainText.guessWarning] {
-                StepActivity.current?.warn(
-                    "a file is not UTF-8, and was read as Windows-1252; save it as UTF-8 if letters are wrong")
-            } else if !document.warnings.isEmpty {
+            if !document.warnings.isEmpty {
                 StepActivity.current?.warn("parts of a file are left out; a note in its text names them")
             }
             let text = document.text + document.notes

@@ -1,25 +1,31 @@
 package import MeshAPI
+package import MeshCore
 internal import MeshDocuments
-package import MeshKnowledge
+internal import MeshKnowledge
 internal import MeshRuns
 
-/// The inputs of a batch in a file of CSV, JSON Lines, JSON or YAML.
+/// The inputs of a batch in a file of CSV, JSON Lines, JSON, YAML or plain lines.
 package struct InputFile {
     package typealias Mistake = RowFile.Mistake
 
     package private(set) var rows: [(line: Int?, input: JSONValue)] = []
     package private(set) var mistakes: [Mistake] = []
-    /// The line of a header that has other text above it.
-    package private(set) var lateHeader: Int?
-    /// Its encoding was guessed.
-    package let isGuessed: Bool
+    /// Which lines do not run, where that is not obvious.
+    package private(set) var notes: [String] = []
 
     /// - Parameter schema: the agent's input schema, which gives cells their types.
-    package init(_ bytes: [UInt8], name: String, schema: JSONValue, encoding: NamedEncoding? = nil) throws(Mistake) {
+    package init(_ bytes: [UInt8], name: String, schema: JSONValue, encoding: TextEncoding? = nil) throws(Mistake) {
         let file = try RowFile(bytes, name: name, encoding: encoding)
-        self.isGuessed = file.isGuessed
-        guard !file.lines.isEmpty else { return }
-        switch file.format {
+        let types = SchemaForms(of: schema, in: schema).types
+        let isTextFile = name.lowercased().hasSuffix(".txt")
+        let takesNoObject = !types.isEmpty && !types.contains("object")
+        // Excel saves a sheet with tabs as .txt.
+        let isList =
+            file.namedFormat == nil && !file.beginsLikeJSON && file.lines.first?.text.contains("\t") != true
+            && (isTextFile
+                ? takesNoObject || types.isEmpty || types.contains("string") : takesNoObject && file.format == .sheet)
+        guard isList || !file.lines.isEmpty else { return }
+        switch isList ? .sheet : file.format {
         case .yaml: try self.read(yaml: file)
         case .json, .jsonLines:
             if file.format == .json || schema["type"] == "object", let whole = file.wholeJSON {
@@ -33,8 +39,13 @@ package struct InputFile {
                 }
             }
         case .sheet:
-            let sheet = try InputSheet(file.text, schema: schema)
-            self.lateHeader = sheet.lateHeader
+            let sheet = try isList ? InputSheet(list: file.text, types: types) : InputSheet(file.saved, schema: schema)
+            self.notes = sheet.notes
+            // With one column, no tab shows whether such a quote was meant to open a cell.
+            let long = sheet.rows.first {
+                $0.cells.count == 1 && $0.written.dropLast().contains { $0 == 0x0A || $0 == 0x0D }
+            }
+            if name.lowercased().hasSuffix(".tsv") { _ = try RowFile.checked(([], long?.line)) }
             for row in sheet.rows {
                 do { self.rows.append((row.line, try sheet.input(of: row))) } catch { self.mistakes.append(error) }
             }
@@ -42,15 +53,15 @@ package struct InputFile {
     }
 
     /// The input that a file of a directory gives. Nil if it is not text.
-    package static func input(ofFile bytes: [UInt8], name: String, schema: JSONValue, encoding: NamedEncoding?)
-        -> (input: JSONValue, isGuessed: Bool)?
+    package static func input(ofFile bytes: [UInt8], name: String, schema: JSONValue, encoding: TextEncoding?)
+        throws(MeshError) -> JSONValue?
     {
-        guard (MediaType.of(signature: bytes) ?? MediaType.of(name: name) ?? "text/").hasPrefix("text/"),
-            let (text, isGuessed) = try? PlainText.decode(bytes, named: encoding)
-        else { return nil }
+        guard MediaType.of(name: name, bytes: bytes).hasPrefix("text/") else { return nil }
+        let named = encoding ?? (DocumentFormat(name: name) == .html ? HTMLPage.encoding(of: bytes) : nil)
+        let text = try TextEncoding.decode(bytes, as: named)
         let types = SchemaForms(of: schema, in: schema).types
         let isJSON = types.isEmpty ? name.lowercased().hasSuffix(".json") : !types.contains("string")
-        return ((isJSON ? try? JSON.decode(JSONValue.self, from: text.utf8) : nil) ?? .string(text), isGuessed)
+        return (isJSON ? try? JSON.decode(JSONValue.self, from: text.utf8) : nil) ?? .string(text)
     }
 
     /// Each document is an input, or a list of them. A file beyond the parser's bounds is read item by item.

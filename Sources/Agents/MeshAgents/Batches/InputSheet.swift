@@ -9,13 +9,21 @@ struct InputSheet {
     private static let sampleRows = 100
 
     private(set) var rows: [CSVReader.Row] = []
-    private(set) var lateHeader: Int?
+    private(set) var notes: [String] = []
     private var columns: [(name: String, types: Set<String>, isOptional: Bool)] = []
     /// The agent takes no object, so the only cell is its input.
     private var isBare = false
     /// The decimal marks of the numbers that can be read in only one way.
     private var marks: Set<Character> = []
     private var delimiter: UInt8?
+
+    /// A list has no header, so each line is an input.
+    init(list text: String, types: Set<String>) throws(Mistake) {
+        self.rows = try RowFile.checked((CSVReader.rows(ofList: text), nil))
+        self.columns = [("input", types, false)]
+        self.isBare = true
+        self.noteMarks()
+    }
 
     init(_ text: String, schema: JSONValue) throws(Mistake) {
         let reader = CSVReader(text)
@@ -28,15 +36,23 @@ struct InputSheet {
                 ? title : title.utf8.count > 200 ? nil : properties.keys.first { letters($0) == letters(title) }
         }
         let layout = Self.layout(of: reader) { field($0) != nil }
-        let (all, openQuote) = reader.rows(delimiter: layout.delimiter)
-        if let openQuote { throw .openQuote(at: openQuote) }
+        let all = try RowFile.checked(reader.rows(delimiter: layout.delimiter))
         guard let header = all.dropFirst(layout.header).first else { return }
+        let titles = header.titles
+        if layout.header > 0 {
+            self.notes.append("the header is line \(header.line); the lines above it are left out")
+        } else if !titles.contains(where: { field($0) != nil }) {
+            self.notes.append("line \(header.line), '\(titles[0].prefix(64))', is the header, and does not run")
+        }
+        self.rows = Array(all.dropFirst(layout.header + 1))
         // Sheets that were concatenated repeat their header.
-        self.rows = all.dropFirst(layout.header + 1).filter { header.cells.count == 1 || $0.cells != header.cells }
+        if titles.count > 1, let repeated = self.rows.first(where: { $0.cells == header.cells }) {
+            self.notes.append("the header is repeated from line \(repeated.line) on; those lines are left out")
+            self.rows.removeAll { $0.cells == header.cells }
+        }
         self.delimiter = layout.delimiter
-        self.lateHeader = layout.header > 0 ? header.line : nil
-        self.isBare = !types.isEmpty && !types.contains("object") && header.cells.count { !$0.isEmpty } == 1
-        for (index, name) in header.cells.map({ field($0) ?? $0 }).enumerated() {
+        self.isBare = !types.isEmpty && !types.contains("object") && titles.count { !$0.isEmpty } == 1
+        for name in titles.map({ field($0) ?? $0 }) {
             guard name.isEmpty || !self.columns.contains(where: { $0.name == name }) else {
                 throw Mistake(line: header.line, message: "two columns give '\(name.prefix(64))'", hint: "rename one")
             }
@@ -45,8 +61,14 @@ struct InputSheet {
                 ? types : SchemaForms(of: properties[name] ?? object?["additionalProperties"] ?? [:], in: schema).types
             self.columns.append(
                 (name, types, properties[name] != nil && object?["required"]?.array?.contains(.string(name)) != true))
-            for row in self.rows where index < row.cells.count && !types.isDisjoint(with: ["number", "integer"]) {
-                let fitting = ".,".filter { Self.number(row.cells[index], mark: $0) != nil }
+        }
+        self.noteMarks()
+    }
+
+    private mutating func noteMarks() {
+        for (index, column) in self.columns.enumerated() where !column.types.isDisjoint(with: ["number", "integer"]) {
+            for row in self.rows where index < row.cells.count {
+                let fitting = ".,".filter { Self.number(CSVReader.trimmed(row.cells[index]), mark: $0) != nil }
                 if fitting.count == 1 { self.marks.formUnion(fitting) }
             }
         }
@@ -54,7 +76,7 @@ struct InputSheet {
 
     func input(of row: CSVReader.Row) throws(Mistake) -> JSONValue {
         // A first column without a title numbers the rows.
-        let stray = row.cells.indices.dropFirst().contains {
+        let stray = row.cells.indices.dropFirst(Int(row.cells[0]) == nil ? 0 : 1).contains {
             !row.cells[$0].isEmpty && ($0 >= self.columns.count || self.columns[$0].name.isEmpty)
         }
         guard !stray else {
@@ -69,15 +91,21 @@ struct InputSheet {
         }
         var fields = JSONObject()
         for (index, column) in self.columns.enumerated() where !column.name.isEmpty {
-            let cell = index < row.cells.count ? row.cells[index] : ""
-            if cell.isEmpty, column.isOptional { continue }
-            fields[column.name] = try self.value(of: cell, types: column.types, line: row.line)
+            if column.isOptional, row.cells.dropFirst(index).first?.isEmpty != false { continue }
+            // It may be a note below the table, or a part of a row with a line break.
+            guard index < row.cells.count else {
+                throw Mistake(
+                    line: row.line, message: "the row ends before the column '\(column.name.prefix(64))'",
+                    hint: "add the cell or remove the line, and put a text that has a line break in double quotes")
+            }
+            fields[column.name] = try self.value(of: row.cells[index], types: column.types, line: row.line)
         }
         return self.isBare ? fields.values[0] : .object(fields)
     }
 
     /// A cell that does not fit stays text, which the schema then refuses.
-    private func value(of cell: String, types: Set<String>, line: Int) throws(Mistake) -> JSONValue {
+    private func value(of text: String, types: Set<String>, line: Int) throws(Mistake) -> JSONValue {
+        let cell = types.isEmpty || types.contains("string") ? text : CSVReader.trimmed(text)
         if cell.isEmpty, types.contains("null") { return .null }
         if types.isEmpty || types.contains("string") { return .string(cell) }
         let numbers =
@@ -121,7 +149,7 @@ struct InputSheet {
         var best: CSVReader.HeaderCandidate?
         var bestKnown = 0
         for candidate in reader.delimiters.flatMap({ reader.headerCandidates(delimiter: $0) }) {
-            let known = Set(candidate.row.cells.filter(isField)).count
+            let known = Set(candidate.row.titles.filter(isField)).count
             let isSameRow = candidate.index == (best?.index ?? 0)
             let isWider = candidate.row.cells.count > (best?.row.cells.count ?? 0)
             if known > bestKnown || known == bestKnown && isSameRow && isWider {

@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshCore
 internal import MeshKnowledge
 
 /// The text and the format of a file of rows: the inputs of a batch, or the cases of an evaluation.
@@ -14,8 +15,13 @@ package struct RowFile {
             (self.line.map { "line \($0): " } ?? "") + self.message + (self.hint.isEmpty ? "" : "; \(self.hint)")
         }
 
-        static func openQuote(at line: Int) -> Self {
-            Self(line: line, message: "a quoted cell is not closed", hint: #"write a quote in it as """#)
+        /// As `description`, for a caller that takes an encoding with this option.
+        package func text(withOption option: String) -> String {
+            Self(line: self.line, message: self.message, hint: TextEncoding.hint(self.hint, orUse: option)).description
+        }
+
+        static func fence(at line: Int) -> Self {
+            Self(line: line, message: "this is a Markdown fence", hint: "remove both fences")
         }
     }
 
@@ -26,29 +32,28 @@ package struct RowFile {
         (".ndjson", .jsonLines),
     ]
 
+    /// With its own line ends, which a quoted cell keeps.
+    let saved: String
     /// Line ends are line feeds.
     let text: String
     /// Without comments and empty lines.
     let lines: [(number: Int, text: Substring)]
-    /// Its encoding was guessed.
-    let isGuessed: Bool
     /// The format that the file's name states.
     let namedFormat: Format?
 
-    init(_ bytes: [UInt8], name: String, encoding: NamedEncoding?) throws(Mistake) {
+    init(_ bytes: [UInt8], name: String, encoding: TextEncoding?) throws(Mistake) {
         guard !Self.workbookSignatures.contains(where: { bytes.starts(with: $0) }) else {
             throw Mistake(message: "the file is a workbook or an archive", hint: "save the sheet as CSV")
         }
-        var (decoded, isGuessed): (String, Bool)
-        do { (decoded, isGuessed) = try PlainText.decode(bytes, named: encoding) } catch {
-            throw Mistake(message: "the file cannot be read: \(error.message)", hint: error.hint)
+        var decoded: String
+        do { decoded = try TextEncoding.decode(bytes, as: encoding) } catch {
+            throw Mistake(message: error.message, hint: error.hint)
         }
         // DOS ends a file with Ctrl-Z.
         if decoded.last == "\u{1A}" { decoded.removeLast() }
-        let text = PlainText.withLineFeeds(decoded)
-        self.text = text
-        self.lines = Self.meaningfulLines(of: text)
-        self.isGuessed = isGuessed
+        self.saved = decoded
+        self.text = decoded.withLineFeeds
+        self.lines = Self.meaningfulLines(of: self.text)
         self.namedFormat = Self.suffixes.first { name.lowercased().hasSuffix($0.suffix) }?.format
     }
 
@@ -77,6 +82,15 @@ package struct RowFile {
             }
             return .success((line: line.number, json: json))
         }
+    }
+
+    /// The rows of a sheet, unless some may have been merged or are not meant as rows.
+    static func checked(_ sheet: (rows: [CSVReader.Row], openQuote: Int?)) throws(Mistake) -> [CSVReader.Row] {
+        if let row = sheet.rows.first(where: { $0.written.starts(with: "```".utf8) }) { throw .fence(at: row.line) }
+        guard let line = sheet.openQuote else { return sheet.rows }
+        throw Mistake(
+            line: line, message: "a quoted cell is not closed before the next cell or row",
+            hint: #"put that cell in quotes and write each quote in it as "", or save the sheet as CSV with commas"#)
     }
 
     /// Files that were concatenated keep their byte order marks.

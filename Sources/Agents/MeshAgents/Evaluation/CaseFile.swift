@@ -1,6 +1,5 @@
 package import MeshAPI
 internal import MeshDocuments
-package import MeshKnowledge
 internal import MeshRuns
 internal import MeshServices
 
@@ -31,20 +30,14 @@ package struct CaseFile: Sendable {
     private static let mistakesMax = 20
     private static let example = #"write one such as {"input": "Hello", "expect": {"contains": "Hi"}}"#
 
-    package static let guessWarning = PlainText.guessWarning
-
     package private(set) var cases: [Case] = []
-    /// Its encoding was guessed.
-    package let isGuessed: Bool
 
     /// - Parameter name: its extension helps to tell the format.
-    package init(_ bytes: [UInt8], name: String, encoding: NamedEncoding? = nil) throws(Mistakes) {
+    package init(_ bytes: [UInt8], name: String, encoding: TextEncoding? = nil) throws(Mistakes) {
         let entries: [Result<Written, Mistake>]
-        do {
-            let file = try RowFile(bytes, name: name, encoding: encoding)
-            entries = try Self.entries(in: file)
-            self.isGuessed = file.isGuessed
-        } catch { throw Mistakes(all: [error]) }
+        do { entries = try Self.entries(in: RowFile(bytes, name: name, encoding: encoding)) } catch {
+            throw Mistakes(all: [error])
+        }
         guard 1...Self.casesMax ~= entries.count else {
             let mistake =
                 entries.isEmpty
@@ -72,9 +65,7 @@ package struct CaseFile: Sendable {
 
     private static func entries(in file: RowFile) throws(Mistake) -> [Result<Written, Mistake>] {
         guard let first = file.lines.first else { return [] }
-        guard !file.begins(with: ["```"]) else {
-            throw Mistake(line: first.number, message: "this is a Markdown fence", hint: "remove both fences")
-        }
+        guard !file.begins(with: ["```"]) else { throw .fence(at: first.number) }
         if file.beginsLikeJSON, let entries = Self.entries(inJSON: file) { return entries }
         // YAML also reads JSON that is written loosely, and tells the line of a mistake in it.
         let fields = ["cases:"] + EvaluationCase.fields.map { $0 + ":" }
@@ -83,7 +74,7 @@ package struct CaseFile: Sendable {
         guard file.format == .sheet else {
             throw Mistake(line: first.number, message: "this is not a JSON object", hint: Self.example)
         }
-        return try CaseSheet(file.text).entries
+        return try CaseSheet(file.saved).entries
     }
 
     /// Nil if the file is neither one value nor JSON Lines.

@@ -3,7 +3,7 @@ internal import MeshCore
 internal import MeshKnowledge
 internal import MeshServices
 
-/// Cases in CSV as spreadsheets save it: one in each row, below a header. Line ends are line feeds.
+/// Cases in CSV as spreadsheets save it: one in each row, below a header.
 struct CaseSheet {
     private enum Column {
         /// The keys that lead to the cell's place in a case.
@@ -35,11 +35,10 @@ struct CaseSheet {
         let best = candidates.max { Self.knownCount(in: $0.row) < Self.knownCount(in: $1.row) }
         guard let best else {
             throw Mistake(
-                line: reader.firstLine, message: "no header has the column 'input'",
+                line: 1, message: "no header has the column 'input'",
                 hint: "begin a CSV file with a row such as: input,contains,tools")
         }
-        let (all, openQuote) = reader.rows(delimiter: best.usedDelimiter)
-        if let openQuote { throw .openQuote(at: openQuote) }
+        let all = try RowFile.checked(reader.rows(delimiter: best.usedDelimiter))
         let header = all.first(where: Self.namesInput) ?? all[0]
         // Sheets that were concatenated repeat their header.
         self.rows = all.filter { $0.line > header.line && $0.cells != header.cells }
@@ -101,7 +100,7 @@ struct CaseSheet {
     private static func columns(of header: Row) throws(Mistake) -> [Column] {
         var columns = [Column]()
         var seen = [[String]]()
-        for title in header.cells {
+        for title in header.titles {
             guard let path = Self.path(of: title) else {
                 let known = EvaluationCase.fields + Expectations.fields
                 guard title.isEmpty || title.hasPrefix("#") else {

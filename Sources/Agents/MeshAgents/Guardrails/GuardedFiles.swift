@@ -58,13 +58,8 @@ struct GuardedFiles: ChatModel {
         }
         guard var bytes = file.bytes, !self.detectors.isEmpty else { return (file, nil) }
         let isBinary = bytes.contains(0) || bytes.starts(with: "%PDF-".utf8)
-        // In an encoding of one byte for each character, all that is not redacted stays as it is.
-        let utf8 = String(validating: bytes, as: UTF8.self)
-        if !isBinary, utf8 != nil || file.mediaType.hasPrefix("text/") {
-            let text = utf8 ?? String(String.UnicodeScalarView(bytes.map(Unicode.Scalar.init)))
-            let redacted = try Guardrails.redact(text, self.detectors)
-            bytes =
-                utf8 == nil ? redacted.unicodeScalars.map { UInt8(truncatingIfNeeded: $0.value) } : Array(redacted.utf8)
+        if !isBinary, let text = String(validating: bytes, as: UTF8.self) {
+            bytes = Array(try Guardrails.redact(text, self.detectors).utf8)
         }
         // Markup and encodings can hide a match.
         if let text = try await Self.text(of: file, bytes: bytes, guardian: self.guardian),

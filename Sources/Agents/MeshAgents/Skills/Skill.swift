@@ -1,5 +1,7 @@
 internal import MeshAPI
+internal import MeshCore
 internal import MeshDocuments
+internal import MeshKnowledge
 internal import MeshWorkspaces
 
 /// What a `SKILL.md` says: YAML between two lines of `---`, and then the instructions.
@@ -20,7 +22,11 @@ struct Skill: Sendable {
     init?(
         named name: String, in directory: WorkPath, _ bytes: [UInt8], beside files: [WorkPath], warnings: inout [String]
     ) {
-        let lines = (TextFile(bytes)?.text ?? "").lines
+        let lines: [String]
+        do { lines = try TextEncoding.decode(bytes).withLineFeeds.lines } catch {
+            warnings.append("the skill \(name) is left out: in its SKILL.md, \(error.message); \(error.hint)")
+            return nil
+        }
         func isFence(_ line: String) -> Bool { line.hasPrefix("---") && line.dropFirst(3).allSatisfy(\.isWhitespace) }
         guard lines.first.map(isFence) == true, let end = lines.dropFirst().firstIndex(where: isFence) else {
             warnings.append(

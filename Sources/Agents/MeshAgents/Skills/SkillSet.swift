@@ -181,9 +181,10 @@ package struct SkillSet: Sendable {
         guard let file = arguments["file"]?.string, !file.isEmpty else { return skill.instructions }
         let inner = file.trimmingPrefix("\(Self.mountPoint)/\(skill.directory)/")
         let (path, bytes) = try self.file(at: "\(skill.directory)/\(inner)")
-        guard case .text(let format) = FileContent(at: path, startingWith: bytes) else {
+        guard case .text(let format) = FileContent(at: path, startingWith: bytes), TextFile(bytes, in: format).isValid
+        else {
             throw AgentError(
-                .invalidArguments, "\(path) is not text", hint: "a program finds it below \(Self.mountPoint)")
+                .invalidArguments, "\(path) is not text in UTF-8", hint: "a program finds it below \(Self.mountPoint)")
         }
         return ToolLimits.text(of: TextFile(bytes, in: format).utf8(keepingLineEnds: true))
     }

@@ -19,9 +19,15 @@ public struct ToolEnvironment: Sendable {
     let programs: ProgramSlots
     let servers: MCPPool
     private let memoryService: MemoryService?
+    /// The seconds by which a time zone is ahead of UTC at a time in milliseconds. Nil for an unknown zone.
+    let zoneOffset: @Sendable (String, UInt64) -> Int?
 
     /// `http` must not follow redirects, since a request may carry a key.
-    public init(http: OutboundClient, guardian: OrphanGuard?, memory: MemoryService? = nil, programsMax: Int = 64) {
+    public init(
+        http: OutboundClient, guardian: OrphanGuard?, memory: MemoryService? = nil, programsMax: Int = 64,
+        zoneOffset: @escaping @Sendable (String, UInt64) -> Int? = { _, _ in nil }
+    ) {
+        self.zoneOffset = zoneOffset
         self.http = http
         self.guardian = guardian
         self.programs = ProgramSlots(count: programsMax)

@@ -78,9 +78,12 @@ struct ContentSearch {
         }
         var reader = TextReader(entry, in: format, from: self.reader, marginBytes: self.marginBytes)
         var lines: [String] = []
+        var isRepaired = false
         while let block = try await reader.next(), self.addMatches(in: block, at: path, to: &lines) {
+            isRepaired = isRepaired || block.isRepaired
             try await FileSearch.pause()
         }
+        if isRepaired, !path.isSavedOutput { self.skip(path, "or only in part, and read says why") }
         self.add(lines, at: path)
     }
 

@@ -1,3 +1,4 @@
+internal import MeshAPI
 internal import MeshKnowledge
 internal import MeshWorkspaces
 
@@ -11,6 +12,9 @@ enum FileContent {
 
     /// The size limits for a text that is read in blocks, and for a file that must be in memory at once.
     static let bytesMax = (text: 100 << 20, whole: 16 << 20)
+    static let conversionHint = "first convert the file from its real encoding to UTF-8 with a program such as iconv"
+    static let repairNote =
+        "[the file is not UTF-8, so \u{FFFD} stands for some bytes, which edit keeps; to read them, \(conversionHint)]"
 
     init(of entry: FileEntry, at path: WorkPath, from reader: PackReader) async throws {
         self.init(at: path, startingWith: try await reader.read(entry, bytesMax: TextFormat.sampleBytes))
@@ -25,7 +29,7 @@ enum FileContent {
         } else if signature == "application/pdf" {
             self = .document(.pdf)
         } else if let format {
-            self = Self.foreignDocument(named: path.name, bytes, in: format).map(Self.document) ?? .text(format)
+            self = Self.foreign(named: path.name, bytes, in: format) ?? .text(format)
         } else if let signature, signature.hasPrefix("image/") {
             self = .image(mediaType: signature)
         } else if let named = DocumentFormat(name: path.name), ![.text, .table, .html].contains(named) {
@@ -36,13 +40,14 @@ enum FileContent {
     }
 
     /// A document that is not UTF-8, such as a mail or a web page, names its own encoding, which may be any.
-    private static func foreignDocument(named name: String, _ bytes: [UInt8], in format: TextFormat) -> DocumentFormat?
-    {
-        guard TextFile(bytes, in: format, isWhole: false).isGuessed else { return nil }
+    private static func foreign(named name: String, _ bytes: [UInt8], in format: TextFormat) -> FileContent? {
+        guard !TextFile(bytes, in: format, isWhole: false).isValid else { return nil }
         switch DocumentFormat(name: name, bytes: bytes) {
-        case .text, .table: return nil
-        case .html: return PlainText.isForeign(page: bytes) ? .html : nil
-        case let other: return other
+        case .text, .table, .html:
+            let isMarkup = [".html", ".htm", ".xhtml", ".xml"].contains(where: name.lowercased().hasSuffix)
+            return TextFormat(ofFileStartingWith: bytes, named: isMarkup ? HTMLPage.encoding(of: bytes) : nil).map(
+                Self.text)
+        case let other: return other.map(Self.document)
         }
     }
 }

@@ -37,7 +37,9 @@ struct FileReading {
     func result(at given: String, in skills: SkillSet) async throws -> String {
         let (path, bytes) = try skills.file(at: given)
         switch FileContent(at: path, startingWith: bytes) {
-        case .text(let format): return try Page(self.arguments, of: TextFile(bytes, in: format).text).text()
+        case .text(let format):
+            let file = TextFile(bytes, in: format)
+            return try Page(self.arguments, of: file.text).text() + (file.isValid ? "" : "\n" + FileContent.repairNote)
         case .document(let format): return try await self.text(of: bytes, as: format, at: path)
         case .image(let type):
             let image = ChatFile(name: path.name, mediaType: type, bytes: bytes)
@@ -82,8 +84,6 @@ struct FileReading {
 /// The lines of a text that one call of `read` shows.
 private struct Page {
     private static let shown = (lines: 2_000, lineBytes: 2_000, bytes: 48 << 10)
-    private static let guessNote =
-        "[some lines are not UTF-8, and are read and saved as Windows-1252; if letters look wrong, add only ASCII]"
 
     private let wanted: Range<Int>
     /// With it, the page is a part of one long line.
@@ -92,7 +92,7 @@ private struct Page {
     private var lines: [String] = []
     private var bytes = 0
     private var total = 0
-    private var isGuessed = false
+    private var isRepaired = false
 
     init(_ arguments: JSONValue, isNumbered: Bool = true) {
         let first = min(max(1, arguments["offset"]?.integer ?? 1), .max - Self.shown.lines)
@@ -115,7 +115,7 @@ private struct Page {
             let start = self.shownPart(of: secrets[number] ?? line)
             self.lines.append(self.isNumbered ? "\(number)\t\(start)" : start)
             self.bytes += start.utf8.count + 8
-            self.isGuessed = self.isGuessed || block.isGuessed
+            self.isRepaired = self.isRepaired || block.isRepaired
         }
     }
 
@@ -142,7 +142,7 @@ private struct Page {
         }
         var lines = self.lines
         let next = first + lines.count
-        if self.isGuessed { lines.append(Self.guessNote) }
+        if self.isRepaired { lines.append(FileContent.repairNote) }
         if next <= self.total { lines.append("[there are \(self.total) lines; read on with the offset \(next)]") }
         return lines.joined(separator: "\n")
     }

@@ -116,9 +116,10 @@ public enum FileTool: String, CaseIterable, Sendable {
         let entry = try WorkspacePaths(draft.base).entry(at: path)
         try entry.checkSize(atMost: FileContent.bytesMax.whole, at: path)
         let bytes = try await draft.reader.read(entry)
-        guard let file = TextFile(bytes) else {
+        guard case .text(let format) = FileContent(at: path, startingWith: bytes) else {
             throw AgentError(.invalidArguments, "\(path) is not text, so it cannot be edited")
         }
+        let file = TextFile(bytes, in: format)
         guard file.bytes == bytes else {
             throw AgentError(
                 .invalidArguments, "\(path) has bytes that are not valid in its encoding, and an edit would lose them",
@@ -136,8 +137,13 @@ public enum FileTool: String, CaseIterable, Sendable {
             return (Array(text.utf8), "replaced, \(text.utf8.count) bytes; it is now text in UTF-8")
         }
         let file = TextFile(old, in: format, isWhole: old.count == entry.size)
-        let (bytes, change) = file.rewritten(as: text)
-        if file.isGuessed { try GuessedText.checkIsNotConverted(old, to: bytes, at: path) }
+        guard file.isValid || !text.unicodeScalars.contains("\u{FFFD}"), let (bytes, change) = file.rewritten(as: text)
+        else {
+            throw AgentError(
+                .invalidArguments,
+                "\(path) is not UTF-8, and this content would lose letters, so the file is unchanged",
+                hint: "change it with edit, or " + FileContent.conversionHint)
+        }
         return (bytes, "replaced, \(bytes.count) bytes" + (change.map { "; " + $0 } ?? ""))
     }
 }

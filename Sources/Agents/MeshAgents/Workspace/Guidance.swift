@@ -76,7 +76,8 @@ enum Guidance {
         let bytes = try await reader.read(entry, bytesMax: 8 * Self.bytesMax)
         let isWhole = bytes.count == entry.size
         let file = TextFile(bytes, in: TextFormat(ofFileStartingWith: bytes) ?? .plain, isWhole: isWhole)
-        let text = ToolSecrets.redact(file.utf8(keepingLineEnds: false))
+        let note = file.isValid ? "" : FileContent.repairNote + "\n"
+        let text = ToolSecrets.redact((note + file.text).utf8)
         guard !isWhole || text.count > Self.bytesMax else { return String(decoding: text, as: UTF8.self) }
         let end = text.prefix(Self.bytesMax + 1).lastIndex { !UTF8.isContinuation($0) } ?? 0
         return String(decoding: text[..<end], as: UTF8.self) + "\n[The file goes on; read the rest if you need it.]"

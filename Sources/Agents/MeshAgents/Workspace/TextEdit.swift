@@ -45,11 +45,12 @@ struct TextEdit {
         let (head, tail) = self.context
         let changed = found.map { $0.lowerBound + head..<$0.upperBound - tail }
         let new = Array(self.new.dropFirst(head).dropLast(tail))
-        guard let edited = file.replacing(changed, with: new, keepingLineEnds: isExact) else {
+        // In a file that is not valid, only a match beyond ASCII shows that UTF-8 belongs at this place.
+        let fits = file.isValid || new.allSatisfy { $0 < 0x80 } || self.old.contains { $0 >= 0x80 }
+        guard fits, let edited = file.replacing(changed, with: new, keepingLineEnds: isExact) else {
             throw AgentError(
-                .invalidArguments,
-                "the file is not UTF-8, and new_string cannot be saved in its encoding, Windows-1252",
-                hint: GuessedText.advice)
+                .invalidArguments, "the file is not UTF-8, and new_string cannot be saved in its encoding",
+                hint: "use ASCII or an escape sequence, or " + FileContent.conversionHint)
         }
         return (edited, "edited at \(places)")
     }
@@ -67,6 +68,9 @@ struct TextEdit {
         func bare(_ line: String) -> String { line.filter { !$0.isWhitespace } }
         guard self.old.firstRange(of: Redactor.placeholder.utf8) == nil || text.contains(Redactor.placeholder) else {
             return "\(Redactor.placeholder) stands for a secret in the file; choose a text before or after it"
+        }
+        guard self.old.firstRange(of: "\u{FFFD}".utf8) == nil else {
+            return "\u{FFFD} stands for bytes that are not UTF-8; choose a text before or after it"
         }
         let lines = text.lines
         let wanted = String(decoding: self.old, as: UTF8.self).lines.map(bare)

@@ -1,5 +1,4 @@
 package import MeshAPI
-internal import MeshServices
 package import MeshWorkers
 
 /// The kinds of files whose text a node can read, for RAG, `read_file` and the files of a run.
@@ -31,7 +30,7 @@ public enum DocumentFormat: Hashable, Sendable {
             self = markup
         } else if let named = Self(name: name) {
             self = named
-        } else if TextEncoding(detecting: sample) != .utf8 || !sample.contains(0) {
+        } else if TextEncoding.mark(of: sample) != nil || !sample.contains(0) {
             self = .text
         } else {
             return nil
@@ -54,8 +53,7 @@ public enum DocumentFormat: Hashable, Sendable {
 
     /// RTF is often called `.doc`, and the files of a mail directory have no extension.
     private init?(markup bytes: [UInt8]) {
-        let start = PlainText.withLineFeeds(String(decoding: bytes.prefix(Self.sampleBytes), as: UTF8.self))
-            .lowercased()
+        let start = String(decoding: bytes.prefix(Self.sampleBytes), as: UTF8.self).withLineFeeds.lowercased()
         let headers = start.split(separator: "\n", omittingEmptySubsequences: false)
             .dropFirst(start.hasPrefix("from ") ? 1 : 0)
             .prefix { $0.first?.isWhitespace == true || $0.prefix { $0 != " " }.contains(":") }
@@ -66,22 +64,19 @@ public enum DocumentFormat: Hashable, Sendable {
     }
 
     /// Throws an `AgentError` whose message continues the file's name, as in "it is not text".
-    package func read(_ bytes: [UInt8], guardian: OrphanGuard?, encoding: NamedEncoding? = nil) async throws
-        -> DocumentText
+    package func read(_ bytes: [UInt8], guardian: OrphanGuard?, encoding: TextEncoding? = nil, isWhole: Bool = true)
+        async throws -> DocumentText
     {
         switch self {
-        case .pdf: try await .pdf(bytes, guardian: guardian)
-        case .word: try await .word(bytes, guardian: guardian)
-        case .office(let kind): try await .read(bytes, as: kind, by: .office, guardian: guardian)
-        case .mail: try await .read(bytes, as: "mail", by: .mail, guardian: guardian)
+        case .pdf: return try await .pdf(bytes, guardian: guardian)
+        case .word: return try await .word(bytes, guardian: guardian)
+        case .office(let kind): return try await .read(bytes, as: kind, by: .office, guardian: guardian)
+        case .mail: return try await .read(bytes, as: "mail", by: .mail, guardian: guardian)
         case .html:
-            try await BlockingWork.run { _ in
-                let (page, isGuessed) = try PlainText.decode(
-                    bytes, declared: HTMLText.charset(of: bytes), named: encoding)
-                return DocumentText(
-                    text: HTMLText.of(Array(page.utf8)), warnings: isGuessed ? [PlainText.guessWarning] : [])
-            }
-        case .table, .text: try await .plain(bytes, encoding: encoding)
+            let page = try await DocumentText.plain(
+                bytes, encoding: encoding ?? HTMLPage.encoding(of: bytes), isWhole: isWhole)
+            return DocumentText(text: try await HTMLPage.text(of: Array(page.text.utf8), guardian: guardian))
+        case .table, .text: return try await .plain(bytes, encoding: encoding, isWhole: isWhole)
         }
     }
 }

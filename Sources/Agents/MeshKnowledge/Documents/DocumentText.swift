@@ -1,4 +1,5 @@
-internal import MeshAPI
+package import MeshAPI
+internal import MeshCore
 internal import MeshServices
 internal import MeshWorkers
 
@@ -16,9 +17,16 @@ package struct DocumentText: Sendable {
     /// The warnings as lines for a model.
     package var notes: String { self.warnings.map { "\n[\($0)]" }.joined() }
 
-    package static func plain(_ bytes: [UInt8], encoding: NamedEncoding? = nil) async throws -> Self {
-        let (text, isGuessed) = try await BlockingWork.run { _ in try PlainText.decode(bytes, named: encoding) }
-        return Self(text: text, warnings: isGuessed ? [PlainText.guessWarning] : [])
+    package static func plain(_ bytes: [UInt8], encoding: TextEncoding? = nil, isWhole: Bool = true) async throws
+        -> Self
+    {
+        try await BlockingWork.run { _ in
+            do throws(MeshError) {
+                return Self(text: try TextEncoding.decode(bytes, as: encoding, isWhole: isWhole))
+            } catch {
+                throw AgentError(.invalidInput, error.message, hint: error.hint)
+            }
+        }
     }
 
     static func pdf(_ bytes: [UInt8], guardian: OrphanGuard?) async throws -> Self {
@@ -91,7 +99,7 @@ package struct DocumentText: Sendable {
                 "pandoc has read it, and may have left out text boxes, the numbers of headings and subclauses, "
                 + "page headers, comments and images; \(error.message); \(error.hint)"
             return Self(
-                text: try await BlockingWork.run { _ in HTMLText.of(Array(page[body...])) }, warnings: [warning])
+                text: try await HTMLPage.text(of: Array(page[body...]), guardian: guardian), warnings: [warning])
         }
     }
 
@@ -100,11 +108,23 @@ package struct DocumentText: Sendable {
         -> Self
     {
         let output = try await extractor.run([kind], on: bytes, guardian: guardian)
-        return try await BlockingWork.run { _ in
-            let parts = output.split(separator: 0, omittingEmptySubsequences: false)
-            return Self(
-                text: parts.dropFirst().map { HTMLText.of(Array($0)) }.filter { !$0.isEmpty }.joined(separator: "\n\n"),
-                warnings: parts[0].isEmpty ? [] : ["left out: " + String(decoding: parts[0], as: UTF8.self)])
+        let omitted = output.prefix { $0 != 0 }
+        return Self(
+            text: try await HTMLPage.text(of: Array(output[omitted.endIndex...]), guardian: guardian),
+            warnings: omitted.isEmpty ? [] : ["left out: " + String(decoding: omitted, as: UTF8.self)])
+    }
+}
+
+extension String {
+    /// With a line feed in place of each CR LF and CR.
+    package var withLineFeeds: String {
+        guard self.utf8.contains(0x0D) else { return self }
+        var bytes = [UInt8]()
+        var previous = UInt8(0)
+        for byte in self.utf8 {
+            if byte != 0x0A || previous != 0x0D { bytes.append(byte == 0x0D ? 0x0A : byte) }
+            previous = byte
         }
+        return String(decoding: bytes, as: UTF8.self)
     }
 }

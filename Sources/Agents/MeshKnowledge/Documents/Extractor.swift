@@ -29,6 +29,10 @@ public struct Extractor: Sendable {
             "--quiet",
         ]
     }
+    /// The node's own program.
+    static let html = Extractor(name: "libgumbo", format: "HTML", installer: "apt-get install libgumbo1") {
+        ["/proc/self/exe", HTMLPage.command, "\($0)"]
+    }
     public static let all = [pdf, office, mail]
     /// Begins the message of an error, by which the command line knows that it may skip the file.
     public static let missing = "an extractor is missing"
@@ -37,9 +41,12 @@ public struct Extractor: Sendable {
     private static let freeBytes = Atomic<UInt64>(.max)
     private static let slotCount: UInt64 = freeBytes.load(ordering: .relaxed) < 8 << 30 ? 2 : 4
     private static let slots = ProgramSlots(count: Int(slotCount))
-    /// How Python, Rust, C++, poppler and Haskell report a refused allocation.
+    /// A web page does not wait for long documents.
+    private static let pageSlots = ProgramSlots(count: Int(slotCount))
+    /// How Python, Rust, C++, poppler, Haskell and Swift report a refused allocation.
     private static let memoryErrors = [
         "memoryerror", "memory allocation", "bad_alloc", "out of memory", "heap exhausted", "unable to commit",
+        "failed to allocate",
     ]
 
     public let name: String
@@ -67,11 +74,12 @@ public struct Extractor: Sendable {
     package func run(_ options: [String] = [], on bytes: [UInt8], guardian: OrphanGuard?) async throws -> [UInt8] {
         guard !bytes.isEmpty else { throw AgentError(.invalidInput, "it is empty") }
         let slow = AgentError(.tooLarge, "\(self.name) did not read it within \(Self.timeout)", hint: "split it")
+        let slots = self.name == Self.html.name ? Self.pageSlots : Self.slots
         let (outcome, memory) = try await withTimeout(Self.timeout, throwing: slow) {
-            try await Self.slots.acquire()
+            try await slots.acquire()
             let memory = min(max(Self.freeBytes.load(ordering: .relaxed) / (Self.slotCount + 1), 64 << 20), 4 << 30)
             let outcome = await self.start(options, on: bytes, memory: memory, guardian: guardian)
-            await Self.slots.release()
+            await slots.release()
             return (outcome, memory)
         }
         try Task.checkCancellation()
@@ -82,6 +90,10 @@ public struct Extractor: Sendable {
         case .failed("exited with status 127", _):
             throw AgentError(
                 .libraryMissing, "\(Self.missing): reading \(self.format) needs \(self.name)", hint: self.installation)
+        case .failed("was killed by signal 24", _):
+            throw AgentError(
+                .tooLarge, "\(self.name) needs too much CPU time for it",
+                hint: "split it, or nest its elements less deeply")
         case .failed(let status, let lastOutput):
             let said = String(decoding: lastOutput, as: UTF8.self).lowercased()
             guard status != "was killed by signal 9", !Self.memoryErrors.contains(where: { said.contains($0) }) else {
@@ -92,7 +104,9 @@ public struct Extractor: Sendable {
             let last = lastOutput.split(separator: 0x0A).last.map { excerpt(of: $0, hiding: nil) }
             throw AgentError(
                 .invalidInput, "\(self.name) cannot read it: \(last ?? status)",
-                hint: "check that it opens without a password, and save it again")
+                hint: self.name == Self.html.name
+                    ? "open it in a browser, and save it as text"
+                    : "check that it opens without a password, and save it again")
         case .notStarted(let reason): throw AgentError(.libraryMissing, "\(self.name) did not start: \(reason)")
         }
     }
@@ -104,9 +118,11 @@ public struct Extractor: Sendable {
         let inherited = Label(Inheritance.variable, Inheritance.standard.excluding(Secrets.variables).text)
         // If the node's own limit is lower, `ulimit` fails and that one stays.
         let shell = ["/bin/sh", "-c", "ulimit -c 0; ulimit -S -d \(memory >> 10) 2>&-; exec \"$@\"", "sh"]
+        // In the shell, /proc/self/exe would be the shell.
+        let command = (self.name == Self.html.name ? [] : shell) + self.command(memory) + options
         return await ProgramRun.run(
             .init(
-                command: shell + self.command(memory) + options, environment: [inherited, Label("RUST_BACKTRACE", "0")]),
+                command: command, environment: [inherited, Label("RUST_BACKTRACE", "0")]),
             input: bytes,
             outputBytesMax: DocumentFormat.bytesMax + 1, guardian: guardian)
     }

@@ -25,8 +25,17 @@ struct PDFPage {
     private static let piecesMax = 10_000
     /// How many earlier rows are searched for the one above a piece.
     private static let rowsNear = 6
+    private static let entities: KeyValuePairs = [
+        "&lt;": "<", "&gt;": ">", "&quot;": "\"", "&apos;": "'", "&amp;": "&",
+    ]
 
     private var pieces: [Piece] = []
+
+    private static func unescaped(_ word: [UInt8]) -> String {
+        let entities = word.contains(UInt8(ascii: "&")) ? Self.entities : [:]
+        let bytes = entities.reduce(word) { $0.replacing($1.key.utf8, with: $1.value.utf8) }
+        return String(decoding: bytes.filter { $0 >= 0x20 }, as: UTF8.self)
+    }
 
     /// Reads the output of `pdftotext -bbox-layout`, which has one element on each line.
     static func pages(in boxes: [UInt8]) -> [PDFPage] {
@@ -39,7 +48,7 @@ struct PDFPage {
                 guard fields.count == 9 else { continue }
                 let box = [1, 3, 5, 7].map { Double(String(decoding: fields[$0], as: UTF8.self)) ?? 0 }
                 words.append(Piece(left: box[0], top: box[1], right: box[2], bottom: box[3], size: box[3] - box[1]))
-                words[words.count - 1].text = HTMLText.of(Array(fields[8].dropFirst().dropLast("</word>".count)))
+                words[words.count - 1].text = Self.unescaped(Array(fields[8].dropFirst().dropLast("</word>".count)))
             } else if line.starts(with: "</line".utf8), var piece = words.first, !pages.isEmpty {
                 for word in words.dropFirst() {
                     piece.append(word, after: abs(word.left - piece.right) > piece.size / 20 ? " " : "")

@@ -43,6 +43,9 @@ RAISED = (
 )
 RAISED_STYLE = rb'style:name="(\w+)"[^<>]*>\s*<[^<>]*text-position="(?:super|[1-9])'
 LIST_TYPES = {"lower_alpha": "a", "upper_alpha": "A", "lower_roman": "i", "upper_roman": "I"}
+# Mail programs write these labels for text in a superset.
+SUPERSETS = {"us-ascii": "utf-8", "iso-8859-1": "cp1252", "iso-8859-9": "cp1254", "shift_jis": "cp932"}
+SUPERSETS |= {"gb2312": "gb18030", "gbk": "gb18030", "euc-kr": "cp949", "ks_c_5601-1987": "cp949"}
 MAIL_HEADERS = ["From", "To", "Cc", "Date", "Subject"]
 MAILBOX_SEPARATOR = rb"(?m)^From \S+ .*\d:\d\d.*\n"
 ENCODED_BLOCK = r"(?ms)^(begin \d{3} [^\n]+\nM.*?^end|-----BEGIN PGP (MES|SIGNA).*?^-----END[^\n]*)"
@@ -138,11 +141,13 @@ def office(data: bytes, kind: str) -> list[str]:
 
 def mail_text(part: email.message.EmailMessage) -> str:
     data = cast(bytes, part.get_payload(decode=True))
+    label = part.get_content_charset("utf-8")
     try:
-        text = data.decode(part.get_content_charset("utf-8").replace("us-ascii", "utf-8"))
-    except (LookupError, UnicodeError) as error:
-        known = isinstance(error, UnicodeError) and part.get_content_charset()
-        text = data.decode(known or "cp1252", "replace")
+        text = data.decode(SUPERSETS.get(label, label), "replace")
+    except LookupError:
+        text = data.decode("utf-8", "replace")
+    if text.count("\ufffd") > data.count("\ufffd".encode()):
+        omitted.append("characters that are not valid in the encoding that a mail names")
     text, count = re.subn(ENCODED_BLOCK, "", text)
     if count:
         omitted.append("encoded blocks")

@@ -52,7 +52,7 @@ public struct RAGPipeline: Sendable {
             guard Self.isText(text) else {
                 throw MeshError(.invalidArgument, "the document is not text", hint: "extract its text first")
             }
-            let whole = PlainText.withLineFeeds(text)
+            let whole = text.withLineFeeds
             let (text, embeds) = DataURLs.removed(from: whole).map { ($0, true) } ?? (whole, false)
             if hasSheets { return (CSVTable.passages(ofSheets: text, chunker), embeds) }
             let isTable = DocumentFormat(name: source) == .table
@@ -74,11 +74,11 @@ public struct RAGPipeline: Sendable {
             guard bytes.count <= DocumentFormat.bytesMax else { throw AgentError.documentTooLarge }
             guard let format = DocumentFormat(name: source, bytes: bytes) else { throw AgentError.notADocument }
             document = try await format.read(
-                bytes, guardian: guardian, encoding: encoding.map(NamedEncoding.init))
+                bytes, guardian: guardian, encoding: encoding.map(TextEncoding.init(named:)))
         } catch let error as AgentError {
             let code: MeshError.Code =
                 error.has(.tooLarge) ? .tooLarge : error.has(.overloaded) ? .overloaded : .invalidArgument
-            throw MeshError(code, error.message, hint: error.hint)
+            throw MeshError(code, error.message, hint: TextEncoding.hint(error.hint, orUse: "the parameter encoding"))
         }
         var ingested = try await self.ingest(
             document.text, source: source,

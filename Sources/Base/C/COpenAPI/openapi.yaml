@@ -391,7 +391,6 @@ paths:
                 required: [cases]
                 properties:
                   cases: {type: array, items: {$ref: '#/components/schemas/Case'}}
-                  warnings: {type: array, items: {type: string}}
         default: *error
   /v1/runs/cancel:
     post:
@@ -3564,7 +3563,7 @@ components:
       in: query
       schema: {type: string}
       description: 'The method of a typed actor. The body has its arguments by name, and a refusal is 422 with its own code.'
-    Encoding: {name: encoding, in: query, schema: {type: string}, description: 'The encoding of text that is not Unicode, such as gbk.'}
+    Encoding: {name: encoding, in: query, schema: {type: string}, description: 'The encoding of text without a byte order mark, such as gbk. The default is UTF-8.'}
     Steps: {name: steps, in: query, schema: {type: integer, minimum: 0}, description: 'Keep this many steps of each kind, name and state.'}
     Follow: {name: follow, in: query, schema: {type: boolean}, description: Follow a run that has continued as a new one.}
     Owner:

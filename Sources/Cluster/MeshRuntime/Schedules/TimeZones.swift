@@ -14,6 +14,12 @@ package struct TimeZones: Sendable {
 
     package func check(_ name: String) throws(MeshError) { _ = try self.zone(named: name) }
 
+    /// In seconds, at a time in milliseconds. Nil unless the zone has data.
+    package func offset(in name: String, at time: UInt64) -> Int? {
+        guard let offsets = try? self.zone(named: name)?.offsets(from: time) else { return nil }
+        return Int(offsets.changes.last { $0.at <= time / 1000 }?.offset ?? offsets.first)
+    }
+
     /// Nil for UTC, which needs no data.
     func zone(named name: String) throws(MeshError) -> ZoneFile? {
         guard name != "UTC" else { return nil }

@@ -1,10 +1,11 @@
+internal import CZlib
+
 /// Git's form of a patch that has a file's whole new content: a zlib stream, in lines of base 85.
 enum BinaryPatch {
     private static let digits = Array(
         "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz!#$%&()*+-;<=>?@^_`{|}~".utf8)
     /// A line begins with the letter for its number of bytes, from 1 to 52.
     private static let lengths = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz".utf8)
-    private static let blockBytesMax = 0xFFFF
 
     static func text(giving bytes: [UInt8]) -> String {
         let stream = Self.zlibStream(of: bytes)
@@ -28,24 +29,12 @@ enum BinaryPatch {
         return String(decoding: text, as: UTF8.self)
     }
 
-    /// RFC 1950, with the uncompressed blocks of RFC 1951. Most binary files are compressed already.
     private static func zlibStream(of bytes: [UInt8]) -> [UInt8] {
-        var stream: [UInt8] = [0x78, 0x01]
-        var sums = (low: 1, high: 0)
-        for start in stride(from: 0, to: max(1, bytes.count), by: Self.blockBytesMax) {
-            let block = bytes[start...].prefix(Self.blockBytesMax)
-            stream.append(block.endIndex == bytes.count ? 1 : 0)
-            for number in [block.count, block.count >> 8, ~block.count, ~block.count >> 8] {
-                stream.append(UInt8(truncatingIfNeeded: number))
-            }
-            stream += block
-            for byte in block {
-                sums.low += Int(byte)
-                sums.high += sums.low
-            }
-            sums = (sums.low % 65_521, sums.high % 65_521)
-        }
-        stream += [sums.high >> 8, sums.high, sums.low >> 8, sums.low].map { UInt8(truncatingIfNeeded: $0) }
-        return stream
+        var count = compressBound(UInt(bytes.count))
+        var stream = [UInt8](repeating: 0, count: Int(count))
+        // The pointers last for the call, and the stream has room for the worst case.
+        let status = unsafe compress2(&stream, &count, bytes, UInt(bytes.count), Z_BEST_SPEED)
+        precondition(status == Z_OK, "zlib failed with \(status)")
+        return Array(stream[..<Int(count)])
     }
 }

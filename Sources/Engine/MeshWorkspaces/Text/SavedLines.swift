@@ -5,13 +5,6 @@ struct SavedLines: Sequence, IteratorProtocol {
         let bytes: ArraySlice<UInt8>
         /// Empty at the end of a file that has no final line end.
         let end: ArraySlice<UInt8>
-        /// Nil if the line is ASCII, which both encodings share.
-        let encoding: LineEncoding?
-
-        /// In UTF-8.
-        var text: ArraySlice<UInt8> { self.encoding?.decode(self.bytes) ?? self.bytes }
-
-        func shownEnd(isKept: Bool) -> ArraySlice<UInt8> { isKept || self.end.isEmpty ? self.end : [0x0A] }
     }
 
     private let body: [UInt8]
@@ -29,7 +22,7 @@ struct SavedLines: Sequence, IteratorProtocol {
         while index < self.body.count, self.lengthOfEnd(at: index) == 0 { index += 1 }
         let bytes = self.body[self.start..<index]
         self.start = index + (index < self.body.count ? self.lengthOfEnd(at: index) : 0)
-        return Line(bytes: bytes, end: self.body[index..<self.start], encoding: LineEncoding(of: bytes))
+        return Line(bytes: bytes, end: self.body[index..<self.start])
     }
 
     private func lengthOfEnd(at index: Int) -> Int {

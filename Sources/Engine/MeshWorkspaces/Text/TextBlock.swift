@@ -3,17 +3,18 @@ package struct TextBlock: Sendable {
     package let bytes: [UInt8]
     /// The numbers of its lines, counted from 1.
     package let numbers: Range<Int>
-    /// Some of its lines were not UTF-8, and were read as Windows-1252.
-    package let isGuessed: Bool
+    /// Some of its lines were not UTF-8, and have U+FFFD in place of what was not valid.
+    package let isRepaired: Bool
     /// The text just before and after it, as far as its reader was asked for that.
     package internal(set) var margins: (before: [UInt8], after: [UInt8]) = ([], [])
 
     init(body: [UInt8], in format: TextFormat, firstNumber: Int) {
-        let (bytes, isGuessed) = format.decode(body: body, keepingLineEnds: false)
+        let text = format.text(of: body, keepingLineEnds: false)
+        self.isRepaired = String(validating: text, as: UTF8.self) == nil
+        let bytes = self.isRepaired ? Array(String(decoding: text, as: UTF8.self).utf8) : text
         let count = bytes.count { $0 == 0x0A } + (bytes.isEmpty || bytes.last == 0x0A ? 0 : 1)
         self.bytes = bytes
         self.numbers = firstNumber..<firstNumber + count
-        self.isGuessed = isGuessed
     }
 
     package init(_ text: String) { self.init(body: Array(text.utf8), in: .plain, firstNumber: 1) }

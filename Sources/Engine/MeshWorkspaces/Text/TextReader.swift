@@ -68,7 +68,7 @@ struct TextSplitter {
     mutating func add(_ bytes: [UInt8], isAtEnd: Bool) -> [UInt8]? {
         self.undecoded += bytes.dropFirst(self.markBytesLeft)
         self.markBytesLeft = max(0, self.markBytesLeft - bytes.count)
-        self.body += self.format.takeBody(from: &self.undecoded, isAtEnd: isAtEnd)
+        self.body += self.format.takeBody(from: &self.undecoded)
         guard !isAtEnd else { return exchange(&self.body, with: []) }
         guard self.body.count > self.blockBytes, let end = self.endOfBlock() else { return nil }
         let block = Array(self.body[..<end])

@@ -166,7 +166,7 @@ const agentList = (agents, caller) => [
     : h("section.card", empty("evaluate", "No agents yet", "Apply an agent, and come back to test it.", "meshnode apply -f agent.yaml")),
 ];
 
-/** `{cases, warnings}` of a file, or an error that has a line for each mistake. */
+/** `{cases}` of a file, or an error that has a line for each mistake. */
 const read = (content, name) => api(withQuery("/v1/cases", { name }), { body: new Blob([content]) });
 
 function fileInput(label, accept, receive) {
@@ -181,16 +181,16 @@ function fileInput(label, accept, receive) {
 
 function suiteView(suite, agents, signal) {
   const [actions, problems, summary, list] = [h("div.row"), h("div.stack"), h("div.stack"), h("section.card")];
-  const view = { filter: "all", count: PAGE_SIZE, open: new Set(), error: null, warnings: [] };
-  const report = (error, warnings = []) => {
-    Object.assign(view, { error, warnings });
+  const view = { filter: "all", count: PAGE_SIZE, open: new Set(), error: null };
+  const report = (error) => {
+    view.error = error;
     draw();
   };
   const picker = fileInput("File of cases", ".jsonl,.ndjson,.json,.yaml,.yml,.csv,.tsv,.txt", async (file) => {
     try {
-      const { cases, warnings } = await read(file, file.name);
+      const { cases } = await read(file, file.name);
       suite.add(cases);
-      report(null, warnings?.map((warning) => [`Check the cases from ${file.name}`, format.sentence(warning)]));
+      report(null);
     } catch (error) {
       report(error.status === 400 ? { message: `Nothing was added from ${file.name}`, hint: error.message } : error);
     }
@@ -213,7 +213,7 @@ function suiteView(suite, agents, signal) {
       isIdle ? h("button.primary", { "data-key": "run", disabled: !suite.cases.length, onclick: start }, "Run cases")
         : h("button.danger", { "data-key": "stop", onclick: () => suite.stop() }, "Stop"));
     options.disabled = !isIdle;
-    patch(problems, problem(view.error ?? suite.error), view.warnings.map((warning) => notice("warn", ...warning)), suite.isUnsaved && notice("warn",
+    patch(problems, problem(view.error ?? suite.error), suite.isUnsaved && notice("warn",
       "This browser has no room to keep these cases", "They last until you close or reload the page. Download them to keep them."));
     patch(summary, summaryView(suite));
     patch(list, listView(suite, view, draw));
@@ -406,8 +406,7 @@ function edit(suite, old) {
   const onsubmit = async (event) => {
     event.preventDefault();
     try {
-      const { cases, warnings } = await read(text.value, "case.yaml");
-      if (warnings?.length) toast(warnings.map(format.sentence).join(" "));
+      const { cases } = await read(text.value, "case.yaml");
       suite.change((known) => (known.includes(old) ? known.flatMap((each) => (each === old ? cases : [each])) : [...known, ...cases]));
       dialog.close();
     } catch (caught) {

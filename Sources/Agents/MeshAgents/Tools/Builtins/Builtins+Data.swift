@@ -13,10 +13,14 @@ extension Builtin.Kind {
         "Returns the current date and time.",
         ["timezone?": ["type": "string", "description": "An IANA name such as Europe/Berlin. The default is UTC."]]
     ) { _ in
-        { arguments, _ in
+        { arguments, context in
             let name = arguments["timezone"]?.string ?? "UTC"
             let now = wallClock()
-            let offset = try await ZoneOffset.seconds(in: name, at: Int(now / 1_000))
+            guard let offset = name == "UTC" ? 0 : context.environment.zoneOffset(name, now) else {
+                throw AgentError(
+                    .invalidArguments, "this node does not know the time zone '\(name.prefix(64))'",
+                    hint: "use an IANA name such as Europe/Berlin; the node needs the package tzdata")
+            }
             func padded(_ value: Int) -> String { (value < 10 ? "0" : "") + String(value) }
             let local = wallTime(UInt64(Int(now) + 1_000 * offset)).prefix(19)
             let suffix = "\(offset < 0 ? "-" : "+")\(padded(abs(offset) / 3_600)):\(padded(abs(offset) / 60 % 60))"

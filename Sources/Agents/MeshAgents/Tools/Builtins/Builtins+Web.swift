@@ -1,5 +1,6 @@
 internal import AsyncHTTPClient
 internal import MeshAPI
+internal import MeshCore
 internal import MeshDocuments
 internal import MeshKnowledge
 internal import MeshModels
@@ -55,11 +56,12 @@ extension Builtin.Kind {
         "Returns the text of a web page.", ["url": "string", "max_length?": ["type": "integer", "minimum": 1]]
     ) { config in
         let web = try WebAccess(config)
-        return { arguments, _ in
+        return { arguments, context in
             let page = try await web.send(.GET, arguments.string(at: "url")).successful()
-            guard !page.body.contains(0) else { throw AgentError(.toolFailed, "the page is not text") }
-            let text =
-                page.contentType.contains("html") ? HTMLText.of(page.body) : String(decoding: page.body, as: UTF8.self)
+            var text = try page.text()
+            if page.isHTML {
+                text = try await HTMLPage.text(of: Array(text.utf8), guardian: context.environment.guardian)
+            }
             return .string(text.clipped(to: Swift.max(0, arguments["max_length"]?.integer ?? 10_000)))
         }
     }
@@ -68,7 +70,7 @@ extension Builtin.Kind {
         "Returns the summary of a Wikipedia article.", ["topic": "string", "language?": "string"]
     ) { config in
         let web = try WebAccess(config)
-        let mirror: Endpoint? = try config?.optional("endpoint")
+        let mirror: MeshModels.Endpoint? = try config?.optional("endpoint")
         return { arguments, _ in
             let language = arguments["language"]?.string ?? "en"
             guard language.isIdentifier(bytesMax: 16, punctuation: "-") else {
@@ -79,7 +81,7 @@ extension Builtin.Kind {
                 return character.isIdentifier(bytesMax: 1, punctuation: "_-")
                     ? character : (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
             }
-            let site = try mirror ?? Endpoint("https://\(language).wikipedia.org")
+            let site = try mirror ?? MeshModels.Endpoint("https://\(language).wikipedia.org")
             let url = site.appending("/api/rest_v1/page/summary/" + title.joined()).url
             let page = try await web.send(.GET, url).successful().json["content"]
             return [
@@ -107,7 +109,7 @@ private struct WebAccess: Sendable {
     /// A body that is no string is sent as JSON.
     func send(
         _ method: HTTPMethod, _ url: String, headers: JSONValue? = nil, body: JSONValue? = nil, key: String? = nil
-    ) async throws -> AddressGuard.Answer {
+    ) async throws -> WebAnswer {
         var request = HTTPClientRequest(url: url)
         request.method = method
         if let body, body != .null {
@@ -120,21 +122,43 @@ private struct WebAccess: Sendable {
             else { throw AgentError(.invalidArguments, "the header '\(name.prefix(64))' cannot be set") }
             request.headers.replaceOrAdd(name: name, value: value.text)
         }
-        return try await self.addresses.send(request, bodyBytesMax: self.bytesMax)
+        let answer = try await self.addresses.send(request, bodyBytesMax: self.bytesMax)
+        return WebAnswer(answer: answer, isWhole: answer.body.count < self.bytesMax)
     }
 }
 
-extension AddressGuard.Answer {
-    fileprivate var json: JSONValue {
-        let parsed = (try? JSON.decode(JSONValue.self, from: self.body)).flatMap { $0.depth <= 32 ? $0 : nil }
-        // A result that is too long loses its end, so the status must come first, and keys are sorted.
-        let body = parsed ?? .string(String(decoding: self.body, as: UTF8.self))
-        return ["code": .integer(self.status), "content": body]
+private struct WebAnswer {
+    let answer: AddressGuard.Answer
+    let isWhole: Bool
+
+    var isHTML: Bool { self.answer.contentType.lowercased().contains("html") }
+
+    func text() throws(AgentError) -> String {
+        let words = self.answer.contentType.lowercased().split { " ;,=\"'".contains($0) }
+        let stated = words.drop { $0 != "charset" }.dropFirst().first.flatMap { try? TextEncoding(named: String($0)) }
+        let isMarkup = self.isHTML || self.answer.contentType.contains("xml")
+        let encoding = stated ?? (isMarkup ? HTMLPage.encoding(of: self.answer.body) : nil)
+        do { return try TextEncoding.decode(self.answer.body, as: encoding, isWhole: self.isWhole) } catch {
+            throw AgentError(
+                .toolFailed, "the page is not text, or does not name its encoding correctly: \(error.message)",
+                hint: "use another source, or download it with a program")
+        }
     }
 
-    fileprivate func successful() throws -> Self {
-        guard (200..<300).contains(self.status) else {
-            throw AgentError(.toolFailed, "the server answered HTTP \(self.status)")
+    /// The request has had its effect, so its status is reported even if the body cannot be read.
+    var json: JSONValue {
+        let code = JSONValue.integer(self.answer.status)
+        do throws(AgentError) {
+            let text = try self.text()
+            let parsed = (try? JSON.decode(JSONValue.self, from: text.utf8)).flatMap { $0.depth <= 32 ? $0 : nil }
+            // A result that is too long loses its end, so the status must come first, and keys are sorted.
+            return ["code": code, "content": parsed ?? .string(text)]
+        } catch { return ["code": code, "error": .string("\(error.message); \(error.hint)")] }
+    }
+
+    func successful() throws -> Self {
+        guard (200..<300).contains(self.answer.status) else {
+            throw AgentError(.toolFailed, "the server answered HTTP \(self.answer.status)")
         }
         return self
     }

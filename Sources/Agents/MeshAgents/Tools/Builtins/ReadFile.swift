@@ -26,13 +26,15 @@ struct ReadFile {
         let isCut = self.bytes.count > DocumentFormat.bytesMax
         guard !isCut || isPlain || [.html, .table, .text].contains(format) else { throw AgentError.documentTooLarge }
         let bytes = isCut ? Array(self.bytes.prefix(DocumentFormat.bytesMax)) : self.bytes
-        let document = try await isPlain ? .plain(bytes) : format.read(bytes, guardian: environment.guardian)
+        let document = try await (isPlain ? .text : format).read(
+            bytes, guardian: environment.guardian, encoding: format == .html ? HTMLPage.encoding(of: bytes) : nil,
+            isWhole: !isCut)
         let text = ToolSecrets.redact((document.text + document.notes).utf8)
         guard offset == 0 || 0..<text.count ~= offset else {
             throw AgentError(.invalidArguments, "the offset is beyond its text, which has \(text.count) bytes")
         }
         let start = String(decoding: text.prefix(Self.pageBytes), as: UTF8.self)
-        let header = format == .table && offset > 0 ? CSVTable(PlainText.withLineFeeds(start)).header + "\n" : ""
+        let header = format == .table && offset > 0 ? CSVTable(start.withLineFeeds).header + "\n" : ""
         let end = Self.end(ofPage: offset, in: text, size: Self.pageBytes - header.utf8.count)
         let page = header + String(decoding: text[offset..<end], as: UTF8.self)
         if end < text.count {

@@ -25,7 +25,7 @@ class Ingested(BaseModel):
     changed: bool
     """False if the pipeline had this version already."""
     warnings: list[str] = Field(default_factory=list)
-    """What was left out of a file, or that its encoding was guessed."""
+    """What was left out of a file."""
 
 
 class Documents:
@@ -62,7 +62,7 @@ class Documents:
             await mesh.ingest("docs", Path("terms.pdf"))
 
         A string is the text itself, of up to 1 MiB. A path or bytes are a file, from which the node extracts the text.
-        `encoding`, such as "gbk", applies to a text file that is not Unicode.
+        `encoding`, such as "gbk", applies to a text file without a byte order mark. The default is UTF-8.
         """
         if isinstance(document, os.PathLike) and await asyncio.to_thread(os.path.isdir, document):
             raise ValueError(f"{document} is a directory; ingest each of its files, or use 'meshnode rag sync'")

@@ -24,7 +24,7 @@ def note(text: str) -> None:
 
 
 def text_of(path: str) -> str:
-    """Reads the encodings in which spreadsheets save CSV."""
+    """Reads UTF-8, or UTF-16 with a byte order mark."""
     data = Path(path).read_bytes()
     if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         return data.decode("utf-16")
@@ -33,9 +33,9 @@ def text_of(path: str) -> str:
     data = data.replace(b"\0", b"")
     try:
         return data.decode("utf-8-sig")
-    except UnicodeDecodeError:
-        note("the file is not UTF-8, so it is read as Windows-1252")
-        return data.decode("cp1252")
+    except UnicodeDecodeError as error:
+        line = error.object.count(b"\n", 0, error.start) + 1
+        raise ValueError(f"line {line} is not UTF-8; convert the file from its encoding with iconv") from None
 
 
 def tidy(cell: str) -> str:
