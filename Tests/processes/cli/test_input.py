@@ -33,8 +33,8 @@ class Files(NodeCase):
 
     def test_columns_stay_in_line_after_wide_characters(self):
         for key in "wide.abcd", "wide.漢字", "wide.👍ab":
-            self.cli("kv", "set", key, "1")
-        rows = self.cli("kv", "list", "wide.").splitlines()[1:]
+            self.cli("kv", "put", key, "1")
+        rows = self.cli("kv", "list", "--prefix", "wide.").splitlines()[1:]
         self.assertEqual((len(rows), len({re.search(" +", row)[0] for row in rows})), (3, 1))
 
     def test_two_files_are_both_applied(self):

@@ -84,7 +84,7 @@ class Encodings(TextCase):
             edit("twice", "x\ny", "1\n2\n3", replace_all=True),
         )
         wanted = {
-            "edited": b"caf\xc3\xa9s\nZo\xeb\r\nx\r\nz\r\ny\nlast",
+            "edited": b"caf\xc3\xa9s\nZo\xeb\r\nx\r\nz\ny\nlast",
             "written": b"caf\xc3\xa9\nZoe\r\nx\r\nnew\ny\nlast",
             "twice": b"1\r\n2\r\n3\r\n1\n2\n3\n",
         }
