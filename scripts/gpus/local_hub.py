@@ -42,6 +42,8 @@ class Handler(BaseHTTPRequestHandler):
 
     def do_GET(self) -> None:
         hub, parts = self.server, self.path.partition("?")[0].split("/")[1:]
+        if self.headers.get("Authorization", "").strip() == "Bearer":
+            return self.answer(401, {"X-Error-Message": "Invalid credentials in Authorization header"})
         if hub.refusal:
             return self.answer(*hub.refusal)
         commit = hub.main if "main" in parts else next((part for part in parts if part in hub.commits), "")
@@ -51,8 +53,9 @@ class Handler(BaseHTTPRequestHandler):
         if parts[0] == "api":
             return self.answer(200, {"Content-Type": "application/json"}, json.dumps({"sha": commit}).encode())
         if parts[0] == "cdn":
-            start = int(self.headers.get("Range", "bytes=0-").removeprefix("bytes=").partition("-")[0])
-            return self.answer(206 if start else 200, {}, content[start:])
+            start, _, last = self.headers.get("Range", "bytes=0-").removeprefix("bytes=").partition("-")
+            part = content[int(start) : int(last or len(content)) + 1]
+            return self.answer(206 if "Range" in self.headers else 200, {}, part)
         linked = {"X-Linked-Etag": f'"{hashlib.sha256(content).hexdigest()}"', "X-Linked-Size": str(len(content))}
         self.answer(302, {"X-Repo-Commit": commit, "Location": f"/cdn/{commit}", **linked})
 

@@ -32,16 +32,22 @@ SERIAL_NUMBERS = itertools.count()
 class Card(NamedTuple):
     name: str
     mebibytes: int
+    is_integrated: bool = False
 
 
 RTX_4090 = Card("NVIDIA GeForce RTX 4090", 24564)
 RTX_3060 = Card("NVIDIA GeForce RTX 3060", 12288)
 RADEON = Card("AMD Radeon RX 7900 XTX (RADV NAVI31)", 24560)
+RAPHAEL = Card("AMD Radeon Graphics (RADV RAPHAEL_MENDOCINO)", 16128, is_integrated=True)
 
 
-def weights(name: str = "first", size: int = 4700, context: int = 8192, cache: int = 128) -> bytes:
-    """A model's file. The weights take `size` MiB, and 1,024 tokens `cache` MiB: by default an 8B model at 4 bits."""
-    return json.dumps({"name": name, "size": size, "context": context, "cache": cache}).encode() + b"\n" + bytes(2**20)
+def weights(name: str = "first", size: int = 4700, context: int = 8192, cache: int = 128, **more: int) -> bytes:
+    """A model's file. The weights take `size` MiB, and 1,024 tokens `cache` MiB: by default an 8B model at 4 bits.
+
+    Each slot takes `window` MiB more, and the server takes `unforeseen` MiB that no estimate has.
+    """
+    model = {"name": name, "size": size, "context": context, "cache": cache, **more}
+    return json.dumps(model).encode() + b"\n" + bytes(2**20)
 
 
 class Machine:
@@ -54,12 +60,13 @@ class Machine:
 
     def __init__(self, *cards: Card, build: str = "CUDA", flags: Sequence[str] = (), can_estimate: bool = True) -> None:
         self.build, self.flags = build, list(flags)
-        self.programs = ["llama-server", "vllm", *(["llama-fit-params"] if can_estimate else [])]
+        self.programs = ["llama-server", "vllm", "text-generation-launcher", "ollama"]
+        self.programs += ["llama-fit-params"] if can_estimate else []
         self.cards: list[dict[str, Any]] = []
-        for bus, (name, total) in enumerate(cards, start=10):
+        for bus, (name, total, is_integrated) in enumerate(cards, start=10):
             uuid = f"GPU-{next(SERIAL_NUMBERS):08}-0000-0000-0000-000000000000"
             card = {"name": name, "total": total, "uuid": uuid, "bus": bus, "pci": f"0000:{bus:02x}:00.0"}
-            self.cards.append({**card, "lost": False})
+            self.cards.append({**card, "integrated": is_integrated, "lost": False})
 
     @property
     def nvidia(self) -> list[dict[str, Any]]:
