@@ -53,8 +53,9 @@ public struct HTTPGateway: Sendable {
         public var spareConnections = 256
         /// A spare connection is closed after this time.
         public var spareConnectionTimeout = Duration.seconds(2)
-        /// How long a connection may be silent between requests, and inside a head.
-        public var idleTimeout = Duration.seconds(60)
+        /// How long a connection may be silent between requests, and inside a head. A load balancer keeps its own
+        /// for 60 s, and answers 502 if the node closes one first.
+        public var idleTimeout = Duration.seconds(75)
         /// From the head to the end of the body.
         public var bodyTimeout = Duration.seconds(30)
         /// The time limit for one write: a reader that takes nothing for so long is cut off.

@@ -62,7 +62,7 @@ package final class NodeAPI: Sendable {
         configuration.httpVersion = .http1Only
         // As many as a node accepts: a request must not queue behind streams and calls, which can last for days.
         configuration.connectionPool.concurrentHTTP1ConnectionsPerHostSoftLimit = 10_000
-        // A node closes an idle connection after 60 seconds, which must not coincide with a request.
+        // A node closes an idle connection after 75 seconds, and a proxy after 60, which must not coincide with a request.
         configuration.connectionPool.idleTimeout = .seconds(30)
         // The caller decides whether to wait, or to try another node.
         configuration.connectionPool.retryConnectionEstablishment = false

@@ -14,6 +14,8 @@ extension Response {
         var headers = headers
         headers[.contentType] = EventStream.contentType
         headers[.cacheControl] = "no-store"
+        // Without it, nginx holds the events until its buffer is full.
+        if let name = HTTPField.Name("X-Accel-Buffering") { headers[name] = "no" }
         let body = ResponseBody { writer in
             var stream = EventStream(writer: writer)
             try await stream.write(": connected\n\n")

@@ -15,7 +15,10 @@ extension Response {
     static func webSocket(
         for request: RoutedRequest, serve: @escaping @Sendable (WebSocket) async -> Void
     ) async throws -> Response {
-        let refusal = MeshError(.invalidArgument, "this route takes a WebSocket of version 13, not a plain request")
+        let refusal = MeshError(
+            .invalidArgument, "this route takes a WebSocket of version 13, not a plain request",
+            hint: "a proxy must pass on the headers Upgrade and Connection; in nginx, set them with proxy_set_header, "
+                + "and set proxy_http_version 1.1")
         guard let connection = request.connection, request.headers[.upgrade]?.lowercased() == "websocket" else {
             throw refusal
         }

@@ -48,8 +48,6 @@ struct MCPCall: Sendable {
         var result: JSONValue
     }
 
-    static let streamHeaders: HTTPFields = [HTTPField.Name("X-Accel-Buffering") ?? .eTag: "no"]
-
     let service: AgentService
     let tool: MCPTool
     let progress: Progress

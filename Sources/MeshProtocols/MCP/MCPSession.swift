@@ -135,7 +135,7 @@ struct MCPSession: Sendable {
     }
 
     private func stream(_ snapshot: RunHistory, _ tool: MCPTool, from start: Position) -> Response {
-        .eventStream(headers: MCPCall.streamHeaders) { stream in
+        .eventStream { stream in
             do {
                 // Older clients fail on an event without data.
                 if self.version >= "2025-11-25" { try await stream.write("id: \(start.text)\nretry: 500\ndata: \n\n") }

@@ -39,7 +39,7 @@ struct MCPStatelessCall: Sendable {
             return .json(self.message(result))
         }
         // The run starts inside the stream, which is never written for a caller that has already gone.
-        return .eventStream(headers: MCPCall.streamHeaders) { stream in
+        return .eventStream { stream in
             do {
                 let result = try await self.result(continuing: waiting?.view) {
                     try await self.sendProgress(of: $0, after: waiting, to: &stream)

@@ -121,10 +121,13 @@ extension NodeAPI {
         }
         guard let error = try? JSON.decode(Body.self, from: body).error else {
             // Somebody between, who may have given up on a node that goes on.
-            let isLost = mayHaveActed && 502...504 ~= status.code
+            let isDown = 502...504 ~= status.code
+            let isLost = mayHaveActed && isDown
             var failure = CommandFailure(
                 "\(self.address.description) answers \(status.code) \(status.reasonPhrase)"
-                    + (isLost ? ": whether the request was accepted is unknown" : ""))
+                    + (isLost ? ": whether the request was accepted is unknown" : ""),
+                hint: isDown ? "the proxy there gets no answer from its node; check that the node is running" : "",
+                status: isDown && !isLost ? .unreachable : .failed)
             failure.isLost = isLost
             return failure
         }

@@ -11,8 +11,9 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from agent_support import AgentCase
+from nginx import DEFAULTS, OF_THE_MANUAL, Nginx, http_node, needs_nginx
 from sdk_support import sockets, start_worker
-from support import MARK, Spawned, wait_until
+from support import MARK, MeshCase, Spawned, wait_until
 
 SWIFT_WORKER = os.environ.get("MESHNODE_TEST_SWIFT_WORKER", "")
 STOCK = """
@@ -38,6 +39,41 @@ class Stock(Actor[Shelf]):
         self.state.count -= count
         return self.state.count
 """
+
+
+@needs_nginx
+@unittest.skipUnless(SWIFT_WORKER, "the Swift worker has a step of its own: scripts/test conformance")
+class BehindNginx(MeshCase):
+    def attach(self, proxy: Nginx, awaited: str) -> Spawned:
+        output = proxy.folder / "swift-worker"
+        with output.open("wb") as file:
+            environment = os.environ | proxy.environment | {"SHOP": "1", MARK: str(self.mesh.folder)}
+            process = subprocess.Popen([SWIFT_WORKER], stdout=file, stderr=file, env=environment)
+        self.mesh.spawned.append(worker := Spawned(process, output))
+        wait_until(f"the worker has written {awaited}", lambda: awaited in worker.text())
+        return worker
+
+    def test_a_worker_names_the_fix_and_a_client_waits_out_502(self) -> None:
+        node, port = http_node(self.mesh)
+        self.attach(Nginx(node, port, DEFAULTS), "proxy_set_header").process.kill()
+        # Only the client's requests fail, so that the run which makes them goes on.
+        outages = 'if (-f $realpath_root/down$route) { return 502 \'{"error": {"message": "down"}}\'; }'
+        routes = "map $uri $route { ~^/v1/(call|watch) -$1; }"
+        # The client gets no WebSocket, as with the defaults.
+        locations = f"location = /v1/connect {{ proxy_pass http://127.0.0.1:7950; }} location / {{ root .; {outages}"
+        proxy = Nginx(node, port, routes + OF_THE_MANUAL.replace("location / {", locations))
+        for route in "call", "watch":
+            (proxy.folder / f"down-{route}").touch()
+        self.attach(proxy, "serving")
+        (self.mesh.folder / "stock.py").write_text(STOCK)
+        start_worker(self.mesh, [node], "stock.py")
+        running = self.mesh.spawn("run", "browse", "proxied", node=node)
+        for route in "call", "watch":
+            proxy.wait_502(f"/v1/{route}")
+            (proxy.folder / f"down-{route}").unlink()
+        wait_until("the run has ended", lambda: running.process.poll() is not None)
+        self.assertEqual(running.process.returncode, 0, running.text())
+        self.assertIn("later", running.text())
 
 
 @unittest.skipUnless(SWIFT_WORKER, "the Swift worker has a step of its own: scripts/test conformance")

@@ -27,7 +27,9 @@ extension AgentError {
 
     /// The error in a response, which may come from a proxy.
     init(status: UInt, body: [UInt8], at address: NodeAddress) {
-        let error = (try? JSON.decode(ExactJSON.self, from: body))?["error"].map(AgentError.init(json:))
+        let json = (try? JSON.decode(ExactJSON.self, from: body))?["error"]
+        // A proxy may answer with JSON too, but only a node says whether it has accepted the request.
+        let error = 502...504 ~= status && json?["accepted"] == nil ? nil : json.map(AgentError.init(json:))
         let code = 502...504 ~= status ? "unavailable" : "http_\(status)"
         self = error ?? AgentError(code, "\(address.description) answered with the status \(status)")
     }

@@ -375,7 +375,8 @@ def _failure(node: Address, status: int, content: bytes) -> Exception:
         problem = {"code": "mesh_error", "message": f"{node} answered {status}: {content[:200]!r}"}
     accepted = problem.get("accepted")
     is_busy = status == 429 and accepted != "yes" and problem.get("code") != "budget_exceeded"
-    if status in (503, 504) or is_busy:
+    # A proxy answers 502 for a node that is down.
+    if status in (503, 504) or (status == 502 and not accepted) or is_busy:
         return _Retry(from_wire(problem), was_refused=accepted == "no")
     if status == 422 and accepted == "yes":
         error = from_actor(problem)

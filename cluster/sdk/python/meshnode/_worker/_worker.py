@@ -30,6 +30,10 @@ from ._runner import Runner
 
 PROTOCOL = 1
 _SILENCE_SECONDS = 10
+_UPGRADE_HINT = (
+    "a proxy must pass on the headers Upgrade and Connection; in nginx, set them with proxy_set_header, "
+    "and set proxy_http_version 1.1"
+)
 _NEW_MESH_SECONDS = 5
 _CONNECTED = "/readyz?connected=true"
 _CONNECTED_PERIOD_SECONDS = 10
@@ -121,7 +125,8 @@ class Worker:
             connection = Connection(await self._transport.websocket(node, "/v1/workers/connect"))
         except aiohttp.WSServerHandshakeError as error:
             if error.status not in (401, 403):
-                return ConnectionFailed(f"the node at {node} answered {error.status} to a worker")
+                hint = _UPGRADE_HINT if error.status == 400 else ""
+                return ConnectionFailed(f"the node at {node} answered {error.status} to a worker", hint=hint)
             reason = "it is missing, unknown, revoked or expired" if error.status == 401 else "its role may not serve"
             hint = "set MESHNODE_API_KEY to a key with the role worker"
             denied = ConnectionDenied(f"the node at {node} refused the token: {reason}", hint=hint)

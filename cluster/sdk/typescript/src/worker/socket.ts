@@ -11,6 +11,9 @@ const [TEXT, CLOSE, PING, PONG] = [1, 8, 9, 10];
 const MESSAGE_BYTES_MAX = 64 << 20;
 const BACKLOG_BYTES_MAX = 1 << 20;
 const HANDSHAKE_MS = 10_000;
+const UPGRADE_HINT =
+  "a proxy must pass on the headers Upgrade and Connection; in nginx, set them with proxy_set_header, " +
+  "and set proxy_http_version 1.1";
 const HEAD_BYTES_MAX = 64 << 10;
 
 function connect({ url, ca }: NodeAddress, target: URL): net.Socket {
@@ -56,6 +59,7 @@ export class Socket {
       const head = bytes.subarray(0, end).toString();
       const status = /^HTTP\S+ (\d+)/.exec(head)?.[1] ?? "no HTTP";
       if (status === "101" && head.includes(accepted)) return resolve(new Socket(stream, bytes.subarray(end + 4)));
+      if (status === "400") return fail("answered 400 to a worker", UPGRADE_HINT);
       if (status !== "401" && status !== "403") return fail(`answered ${status} to a worker`);
       const reason = status === "401" ? "it is missing, unknown, revoked or expired" : "its role does not allow this";
       const role = path.endsWith("/check") ? "observer or admin" : "worker";
