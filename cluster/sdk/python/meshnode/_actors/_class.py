@@ -12,6 +12,7 @@ from typing import Any
 from urllib.parse import quote
 
 from .._errors import MeshError
+from .._values._annotations import annotations_of
 from ._limits import check_path
 from ._methods import BoundMethod, Method, Signature
 from ._model import RESERVED, VERSION, StateModel
@@ -130,7 +131,7 @@ def _check_member(cls: type, name: str, member: Any) -> None:
     if isinstance(member, staticmethod | classmethod) and isinstance(member.__func__, Method):
         raise TypeError(f"{title} has @method, so it takes self, and cannot be a static method or a class method")
     is_shared = isinstance(member, list | dict | set | bytearray) and not (name.isupper() or name.startswith("__"))
-    if is_shared and "ClassVar" not in str(inspect.get_annotations(cls).get(name)):
+    if is_shared and "ClassVar" not in str(annotations_of(cls).get(name)):
         raise TypeError(
             f"{title} would be shared by all actors in a worker, and never stored; "
             "make it a field of the state, or annotate it with ClassVar if it is meant to be shared"

@@ -11,6 +11,7 @@ from pydantic import ConfigDict, Field, PydanticUserError, TypeAdapter, create_m
 
 from .._errors import InvalidInput
 from .._values import _json
+from .._values._annotations import signature_of
 from .._values._coercions import DECLARED, input_schema
 from .._values._exact import loss_of_argument
 from .._values._losses import Loss
@@ -97,7 +98,7 @@ class Signature:
         self.is_readonly = self.is_marked and member.is_readonly
         function = member.function if self.is_marked else member
         self.description = inspect.getdoc(function) or ""
-        whole = inspect.signature(function)
+        whole = signature_of(function)
         self._parameters = list(whole.parameters.values())[1:]
         self._signature = whole.replace(parameters=self._parameters)
         self._positional = [each.name for each in self._parameters if each.kind is not each.KEYWORD_ONLY]

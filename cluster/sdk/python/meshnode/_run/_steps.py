@@ -20,6 +20,7 @@ from .._derived_keys import Origin, SentRequests, deriving
 from .._errors import InvalidOutput
 from .._state._files import View, current_view
 from .._values import _exceptions, _json, _outcomes, _results, _shown
+from .._values._annotations import annotations_of
 from .._values._usage import Usage
 from ._cancels import cancel_count, cancel_step, is_leaked_cancel, note_ignored, was_ignored
 from ._execution import Execution
@@ -332,15 +333,12 @@ def result_adapter(function: Callable[..., Any]) -> TypeAdapter[Any] | None:
     function = getattr(function, "__func__", function)
     if not inspect.isfunction(function):
         return None
-    try:
-        return _annotated_adapter(function) if "return" in function.__annotations__ else None
-    except NameError:
-        return None
+    return _annotated_adapter(function) if "return" in annotations_of(function) else None
 
 
 @functools.lru_cache(maxsize=1024)
 def _annotated_adapter(function: Callable[..., Any]) -> TypeAdapter[Any] | None:
     try:
-        return _json.adapter_for(_json.resolve(function.__annotations__["return"], function))
+        return _json.adapter_for(_json.resolve(annotations_of(function)["return"], function))
     except (PydanticUserError, NameError):
         return None

@@ -17,6 +17,7 @@ from .._actors._methods import BoundMethod
 from .._changes._roots import data_of_call
 from .._errors import InvalidInput, InvalidOutput
 from .._values import _json
+from .._values._annotations import signature_of
 from ._blocking import BlockingMethods
 from ._methods import Methods
 
@@ -65,7 +66,7 @@ class Tool:
             raise TypeError(f"the tool '{self.name}' is a generator; return its result, and stream with ctx.chunk")
         self._parameters = [
             each
-            for each in inspect.signature(function).parameters.values()
+            for each in signature_of(function).parameters.values()
             if each.name not in bound and each.kind not in (each.VAR_POSITIONAL, each.VAR_KEYWORD)
         ]
         try:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import dataclasses
 import enum
-import inspect
 import math
 import re
 from collections import deque
@@ -18,6 +17,7 @@ from uuid import UUID
 from pydantic import BaseModel
 
 from . import _json
+from ._annotations import signature_of
 from ._attributes import CREDENTIAL
 
 _CHARACTERS_MAX = 1 << 20
@@ -32,7 +32,7 @@ def of_call(function: Callable[..., Any], args: tuple[Any, ...], kwargs: Mapping
     if not args and not kwargs:
         return None
     try:
-        named = dict(inspect.signature(function).bind(*args, **kwargs).arguments)
+        named = dict(signature_of(function).bind(*args, **kwargs).arguments)
     except (TypeError, ValueError):
         named = {**{str(index): value for index, value in enumerate(args)}, **kwargs}
     return _Writer(hides_credentials=True).write(named)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 import re
 import sys
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -20,6 +19,7 @@ from .._actors._methods import Method
 from .._notices import log
 from .._run._options import Retry
 from .._values import _json
+from .._values._annotations import signature_of
 from .._values._durations import Seconds, milliseconds
 from ._foreign_hooks import check_actor
 from ._typed_turns import TypedTurns
@@ -143,13 +143,13 @@ class ActorDefinition:
             policies = "meshnode's OneTime(), AfterMessage(...) or AfterIdle(...)"
             log.warning("stop=%r of %s has no effect; give %s", stop, cls.__name__, policies)
         self.arities = {
-            hook: len(inspect.signature(getattr(cls, hook)).parameters) - 1 for hook in HOOKS if hasattr(cls, hook)
+            hook: len(signature_of(getattr(cls, hook)).parameters) - 1 for hook in HOOKS if hasattr(cls, hook)
         }
         """How many arguments each of the class's hooks takes. A hook may leave out those at the end."""
         self.message_adapter, self.reply_adapter = self._adapters(receive, names) if receive else (None, None)
 
     def _adapters(self, receive: Callable[..., Any], names: Mapping[str, Any]) -> tuple[Any, ...]:
-        signature = inspect.signature(receive)
+        signature = signature_of(receive)
         message = [*signature.parameters.values(), None][1]
         try:
             return tuple(

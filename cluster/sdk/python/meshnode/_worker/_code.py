@@ -19,6 +19,8 @@ from pathlib import Path
 from types import CodeType, FunctionType, ModuleType
 from typing import Any
 
+from .._values._annotations import annotations_of
+
 _LIBRARIES = (Path(sysconfig.get_path("stdlib")).resolve(), Path(__file__).resolve().parents[1])
 _INSTALLED = frozenset({"site-packages", "dist-packages"})
 _IMPORT_CALL = re.compile(rb"""import_module\(\s*["']([\w.]+)["']\s*\)""")
@@ -155,7 +157,7 @@ def _definitions(value: Any, seen: set[int], files: set[Path]) -> list[str]:
     if isinstance(value, ModuleType):
         return []
     named = [value.__globals__.get(name) for name in _names(value.__code__)]
-    parts = (value.__code__, value.__defaults__, *value.__annotations__.values(), *named)
+    parts = (value.__code__, value.__defaults__, *annotations_of(value).values(), *named)
     return _definitions(parts, seen, files)
 
 

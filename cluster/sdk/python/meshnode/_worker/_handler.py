@@ -18,6 +18,7 @@ from .._client._subjects import MeshMessage
 from .._run._context import BlockingContext, Context
 from .._run._stalls import Ending
 from .._values import _json
+from .._values._annotations import signature_of
 from .._values._coercions import input_schema
 from .._values._contract import AgentSpec
 from .._values._core_schema import excluded_field
@@ -89,7 +90,7 @@ class Handler:
         self.input_type: Any = Any
         self._input: inspect.Parameter | None = None
         self._context: inspect.Parameter | None = None
-        self._signature = inspect.signature(function)
+        self._signature = signature_of(function)
         try:
             self._read_parameters(names)
             returned = self._signature.return_annotation

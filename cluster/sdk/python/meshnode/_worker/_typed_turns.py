@@ -19,6 +19,7 @@ from .._actors._state import Changes, State
 from .._actors._turn import Turn
 from .._errors import InvalidInput, MeshError
 from .._values import _json
+from .._values._annotations import signature_of
 from .._values._exact import check_result
 from .._values._private import LoadedAttributes, loaded_attributes
 from ._turn_errors import Refusal
@@ -201,6 +202,6 @@ class TypedTurns:
 
 def _check_call(function: Callable[..., Any], arguments: int, problem: str) -> None:
     try:
-        inspect.signature(function).bind(*[None] * arguments)
+        signature_of(function).bind(*[None] * arguments)
     except TypeError:
         raise TypeError(problem) from None

@@ -18,6 +18,7 @@ from .._notices import log
 from .._run._context import Context
 from .._state._system import ASYA_TAG
 from .._values import _json
+from .._values._annotations import signature_of
 from .._values._contract import AgentSpec
 from .._worker._handler import Handler
 from .._worker._loading import UsageError, import_module, load_file, split_target
@@ -241,7 +242,7 @@ def _locate(target: str) -> tuple[ModuleType, str]:
 @functools.cache
 def _instance(owner: type) -> Any:
     try:
-        inspect.signature(owner).bind()
+        signature_of(owner).bind()
     except TypeError as error:
         raise UsageError(f"every parameter of {owner.__name__}() needs a default: {error}") from None
     return owner()
