@@ -132,9 +132,10 @@ internal import MeshCore
     private static func strictOptions() throws(StorageError) -> OpaquePointer {
         // Never resume by itself after a background error: what was not written must not look written later. What shall be in
         // files in the end is flushed by us. Preallocation would make a small file take the room of a large one.
+        // On a full disk, changing an option must not report an error for a change that has taken effect.
         let text =
             "max_bgerror_resume_count=0;avoid_flush_during_shutdown=true;memtable_whole_key_filtering=true"
-            + ";allow_fallocate=false"
+            + ";allow_fallocate=false;fail_if_options_file_error=false"
         let base: OpaquePointer = unsafe rocksdb_options_create()
         defer { unsafe rocksdb_options_destroy(base) }
         let strict: OpaquePointer = unsafe rocksdb_options_create()

@@ -222,11 +222,11 @@ package final class LocalDirectory: Sendable {
         try checked(unsafe unlinkat(self.handle.descriptor, text, AT_REMOVEDIR), "remove", shown)
     }
 
-    /// For this user, in bytes.
+    /// For this user, in bytes. A file system that reports no size, such as ramfs, has room for anything.
     package var freeBytes: Int {
         var status = statvfs()
-        return unsafe fstatvfs(self.handle.descriptor, &status) == 0
-            ? Int(clamping: status.f_bavail * status.f_frsize) : 0
+        guard unsafe fstatvfs(self.handle.descriptor, &status) == 0 else { return 0 }
+        return status.f_blocks > 0 ? Int(clamping: status.f_bavail * status.f_frsize) : .max
     }
 
     /// Whether its file system is mounted `noexec`.

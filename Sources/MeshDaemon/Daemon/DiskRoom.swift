@@ -3,6 +3,9 @@ internal import MeshStorage
 
 /// The room on one file system, in bytes.
 struct DiskRoom: Hashable, Sendable {
+    /// The size and the room of a file system that reports none, such as ramfs.
+    static let unlimited: UInt64 = 1 << 50
+
     var total: UInt64
     /// For this user.
     var free: UInt64
@@ -19,7 +22,8 @@ struct DiskRoom: Hashable, Sendable {
         guard unsafe statvfs(path, &status) == 0 else { return nil }
         let block = UInt64(status.f_frsize)
         self.init(
-            total: UInt64(status.f_blocks) * block, free: UInt64(status.f_bavail) * block,
+            total: status.f_blocks > 0 ? UInt64(status.f_blocks) * block : Self.unlimited,
+            free: status.f_blocks > 0 ? UInt64(status.f_bavail) * block : Self.unlimited,
             isReadOnly: status.f_flag & UInt(ST_RDONLY) != 0)
     }
 

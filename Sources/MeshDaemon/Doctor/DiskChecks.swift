@@ -28,6 +28,11 @@ struct DiskChecks {
     }
 
     private func room(_ room: DiskRoom) -> Finding {
+        guard room.total != DiskRoom.unlimited else {
+            return Finding(
+                .warning, "disk", self.directory, "its file system reports no size, so the node cannot see it fill",
+                fix: "move the data directory to an ordinary disk")
+        }
         let free = "\(room.free.megabytes) of \(room.total.megabytes) are free"
         if room.free < room.reserve {
             return Finding(

@@ -104,6 +104,7 @@ private func room(below path: String) -> HostReading.Room? {
     while true {
         var status = statvfs()
         if unsafe statvfs(String(path.isEmpty ? "/" : path), &status) == 0 {
+            guard status.f_blocks > 0 else { return nil }
             let block = UInt64(status.f_frsize)
             return HostReading.Room(
                 totalBytes: UInt64(status.f_blocks) * block, freeBytes: UInt64(status.f_bavail) * block)

@@ -6,11 +6,11 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 from base_support import WithBases
-from disks import MIB, SmallDisk, unavailable
+from disks import MIB, SmallDisk, small_node, unavailable
 from fault_support import apply_flows, flow, metric
 from memory_support import MemoryCase
 from sandbox_support import RUN_CODE, cached, obey, require_namespaces, rounds, shell
-from support import Mesh
+from support import Mesh, MeshCase
 from workspace_support import of_session, write
 
 WHY_NOT = unavailable()
@@ -19,6 +19,18 @@ LOW, VERY_LOW = 28 * MIB, 12 * MIB
 # A node repeats a command for 30 s if it takes the refusal for a passing one.
 AT_ONCE_SECONDS = 10
 REFUSED = 'meshnode_messages_refused_total{code="overloaded"}'
+
+
+@unittest.skipIf(WHY_NOT, f"NOT TESTED HERE: {WHY_NOT}")
+class NoSize(MeshCase):
+    def test_a_file_system_that_reports_no_size_is_not_full(self):
+        _, node = small_node(self, "alpha", None)
+        node.start()
+        node.wait_until("the host is advertised", lambda: "cpu.cores" in node.status()["members"][0]["capabilities"])
+        self.assertNotIn("disk.free", node.status()["members"][0]["capabilities"])
+        for _ in range(20):
+            response = node.request("POST", "/v1/call/meshnode/counter/probe", '{"add":1}')
+            self.assertEqual(response.status, 200, response.body)
 
 
 @unittest.skipIf(WHY_NOT, f"NOT TESTED HERE: {WHY_NOT}")

@@ -24,10 +24,12 @@ class SmallDisk:
     address = "127.0.0.1"
 
     def __init__(self, data, mib):
+        """Without `mib`, it is a file system that reports no size."""
         self.data = data
+        kind = f"tmpfs -o size={mib}m" if mib else "ramfs"
         # Kept by a process that does nothing else, so that it outlives the node's restarts.
         self.holder = subprocess.Popen(
-            ["unshare", "--mount", "sh", "-c", f"mount -t tmpfs -o size={mib}m none '{data}' && echo && exec sleep 10000"],
+            ["unshare", "--mount", "sh", "-c", f"mount -t {kind} none '{data}' && echo && exec sleep 10000"],
             stdout=subprocess.PIPE)
         self.holder.stdout.readline()
         self.prefix = ["nsenter", f"--mount=/proc/{self.holder.pid}/ns/mnt"]

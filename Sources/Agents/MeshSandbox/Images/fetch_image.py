@@ -79,7 +79,7 @@ def exceeded_limit() -> str | None:
             size += os.lstat(path).st_size
     disk = os.statvfs(".")
     # A full disk still lets a node find the digest of an image that it has.
-    if disk.f_bavail * disk.f_frsize < REQUEST["reserve"] and size > DOCUMENT_BYTES_MAX:
+    if disk.f_blocks and disk.f_bavail * disk.f_frsize < REQUEST["reserve"] and size > DOCUMENT_BYTES_MAX:
         return "disk"
     return "files" if size > REQUEST["bytesMax"] else None
 
