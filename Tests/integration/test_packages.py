@@ -183,6 +183,7 @@ class Packages(PackageCase):
         self.assertIn(r"meshnode runs show", self.shell("zcat /usr/share/man/man1/meshnode.1.gz"))
         self.assertIn("meshnode", self.shell(". /usr/share/bash-completion/completions/meshnode; complete -p meshnode"))
         self.assertIn("DeviceAllow", (self.root / "usr/share/meshnode/gpu.conf").read_text())
+        self.assertIn("char-drm", (self.root / "usr/share/meshnode/gpu-amd-intel.conf").read_text())
         for source, installed in [
             ("systemd/sandbox.conf", "lib/systemd/system/meshnode.service.d/10-sandbox.conf"),
             ("apparmor/meshnode", "usr/share/meshnode/apparmor/meshnode"),

@@ -26,7 +26,7 @@ def build_deb(bundle: Bundle, scratch: Path) -> Path:
     copy_text(ROOT / "cluster/systemd/meshnode-backup", top / "usr/bin/meshnode-backup", mode=0o755)
     for unit, changes in ("meshnode-backup.service", {"/usr/local/bin/": "/usr/bin/"}), ("meshnode-backup.timer", {}):
         copy_text(ROOT / "cluster/systemd" / unit, top / "lib/systemd/system" / unit, changes)
-    for name in "gpu.conf", "sandbox.conf":
+    for name in "gpu.conf", "gpu-amd-intel.conf", "sandbox.conf":
         copy_text(ROOT / "cluster/systemd" / name, top / "usr/share/meshnode" / name)
     # Its name sorts before an operator's drop-ins, so that theirs prevail.
     copy_text(ROOT / "cluster/systemd/sandbox.conf", top / "lib/systemd/system/meshnode.service.d/10-sandbox.conf")

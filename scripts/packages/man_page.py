@@ -11,6 +11,7 @@ FILES = {
     "/etc/meshnode/definitions/": "Definitions that the service applies, also when they change.",
     "/var/lib/meshnode/": "The node's data. Removing or purging the package keeps it.",
     "/usr/share/meshnode/gpu.conf": "A systemd drop-in for nodes with NVIDIA GPUs.",
+    "/usr/share/meshnode/gpu-amd-intel.conf": "A systemd drop-in for nodes with AMD or Intel GPUs.",
     "/lib/systemd/system/meshnode.service.d/10-sandbox.conf": "Allows what the sandbox for tools needs.",
     "/usr/share/meshnode/apparmor/meshnode": "The AppArmor profile that the sandbox needs on Ubuntu 24.04.",
 }
