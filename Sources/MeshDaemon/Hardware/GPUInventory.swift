@@ -108,7 +108,7 @@ struct GPUInventory: Sendable {
                 GPUReading.Device(
                     index: self.number(of: uuid, from: first), model: device.description, uuid: uuid,
                     memory: GPUReading.Memory(totalBytes: UInt64(device.total), freeBytes: UInt64(device.free)),
-                    backend: device.backend, listedName: device.name))
+                    backend: device.backend, listedName: device.name, isIntegrated: device.isIntegrated))
         }
         return devices
     }

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshServing
 internal import MeshTransport
 internal import Synchronization
 
@@ -22,12 +23,18 @@ final class GPULister: Sendable {
         var isRunning = false
         var process: ListerProcess?
         var isStopped = false
+        /// The log of loading an empty model, and the descriptions of the devices that were listed then.
+        var loading: (devices: [String], log: String) = ([], "")
     }
 
     private let setting: ListerSetting
+    private let nvml: NVMLSetting
     private let state = Mutex(State())
 
-    init(_ setting: ListerSetting) { self.setting = setting }
+    init(_ setting: ListerSetting, beside nvml: NVMLSetting) {
+        self.setting = setting
+        self.nvml = nvml
+    }
 
     var latest: Latest { self.state.withLock { $0.latest } }
 
@@ -62,20 +69,43 @@ final class GPULister: Sendable {
     }
 
     private func run(_ program: String, onEnd: () -> Void) {
-        do throws(SpawnFailure) {
-            let process = try ListerProcess(program)
+        var processes: [ListerProcess] = []
+        func start(loads: Bool) throws(SpawnFailure) -> ListerProcess {
+            processes.last?.end()
+            let process = try ListerProcess(program, hidesCUDA: self.nvml.hasDriver, loads: loads)
+            processes.append(process)
             self.state.withLock { state in
                 state.process = process
                 if state.isStopped { process.end() }
             }
-            self.publish(process.read())
-            self.state.withLock { $0.process = nil }
-            process.reap()
+            return process
+        }
+        do throws(SpawnFailure) {
+            let listing = try start(loads: false).read()
+            self.publish(listing.changing { self.markingIntegrated($0) { try? start(loads: true).output() } })
         } catch {
             self.publish(DeviceListing(error))
         }
+        self.state.withLock { $0.process = nil }
+        processes.last?.end()
+        for process in processes { process.reap() }
         self.state.withLock { $0.isRunning = false }
         onEnd()
+    }
+
+    /// A listing does not tell which GPUs are integrated, so `load` is called once for each set of several devices.
+    private func markingIntegrated(_ devices: [EngineDevice], load: () -> String?) -> [EngineDevice] {
+        guard devices.count > 1 else { return devices }
+        var loading = self.state.withLock { $0.loading }
+        if loading.devices != devices.map(\.description) {
+            loading = (devices.map(\.description), load() ?? "")
+            self.state.withLock { $0.loading = loading }
+        }
+        return devices.map { device in
+            var device = device
+            device.isIntegrated = device.isIntegrated(inLog: loading.log)
+            return device
+        }
     }
 
     private func publish(_ listing: DeviceListing?) {

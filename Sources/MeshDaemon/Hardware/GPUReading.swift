@@ -25,6 +25,8 @@ struct GPUReading: Hashable, Codable, Sendable {
         var pciAddress: String?
         /// Such as `Vulkan1`, for a device that only the lister knows.
         var listedName: String?
+        /// Known only for a listed device.
+        var isIntegrated: Bool?
     }
 
     /// A part of a GPU with memory and processors of its own (Multi-Instance GPU).

@@ -38,7 +38,7 @@ final class HardwareProbe: Sendable {
     init(dataDirectory: String, nvml: NVMLSetting, lister: ListerSetting?) {
         self.dataDirectory = dataDirectory
         self.nvml = nvml
-        self.lister = GPULister(lister ?? ListerSetting(beside: nvml))
+        self.lister = GPULister(lister ?? ListerSetting(beside: nvml), beside: nvml)
         var ends: [Int32] = [-1, -1]
         // The array has room for both descriptors. Without them, `readAgain` waits for the next regular reading.
         let flags = SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue

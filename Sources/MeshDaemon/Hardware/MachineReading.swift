@@ -11,7 +11,11 @@ package struct MachineReading: Encodable {
     package init(dataDirectory: String, nvml: NVMLSetting, lister: ListerSetting?) {
         let host = HostReading(dataDirectory: dataDirectory)
         let listing = (lister ?? ListerSetting(beside: nvml)).find().map { program -> DeviceListing in
-            do throws(SpawnFailure) { return try ListerProcess(program).read() } catch { return DeviceListing(error) }
+            do throws(SpawnFailure) {
+                let process = try ListerProcess(program, hidesCUDA: nvml.hasDriver)
+                defer { process.end() }
+                return process.read()
+            } catch { return DeviceListing(error) }
         }
         var inventory = GPUInventory()
         let answer = inventory.join(GPUReader(nvml).read(), GPULister.Latest(listing: listing))

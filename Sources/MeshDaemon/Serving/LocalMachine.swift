@@ -48,6 +48,9 @@ extension GPUReading {
             device.model = card?.model ?? device.model
             device.pciAddress = card?.pciAddress
             device.listedName = card?.listedName
+            if card?.isIntegrated == true, self.devices.contains(where: { $0.isIntegrated != true }) {
+                device.isSecondary = true
+            }
             return device
         }
     }

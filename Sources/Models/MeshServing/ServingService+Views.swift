@@ -115,8 +115,8 @@ extension Round {
             state: replica.isStopping ? "stopping" : replica.isReady ? "ready" : "starting",
             progress: replica.isStarting ? activity?.progress : nil, reason: replica.reason,
             outdated: replica.revision != deployment.revision, devices: replica.devices, reserved_bytes: replica.bytes,
-            estimated_bytes: activity?.fit?.estimatedBytes, context: activity?.fit?.context,
-            requests: activity?.requests ?? 0,
+            estimated_bytes: activity?.fit?.estimatedBytes, taken_bytes: activity?.fit?.takenBytes,
+            context: activity?.fit?.context, requests: activity?.requests ?? 0,
             tokens_per_second: activity?.tokensPerSecond.map { ($0 * 10).rounded() / 10 })
     }
 

@@ -159,7 +159,9 @@ public final class ServingService: Sendable {
                 let version = self.ledgerDue.version
                 if self.isInUse || !self.supervisor.replicas.isEmpty {
                     try? await self.ledger.refresh()
-                    let (starts, reports) = self.supervisor.reconcile(self.ledger.current) { self.catalog[$0] }
+                    let (starts, reports) = self.supervisor.reconcile(
+                        self.ledger.current, mayRaise: self.mesh.supports(.currentFormats)
+                    ) { self.catalog[$0] }
                     self.rollouts.observe(self.supervisor.replicas, self.ledger.current)
                     for replica in starts {
                         group.addTask { await self.runner(of: replica, self.files, workerLoad).run() }

@@ -19,6 +19,8 @@ public struct ServingView: Codable, Sendable {
         public var reserved_bytes: Int
         /// What the engine expects to take on each device.
         public var estimated_bytes: Int?
+        /// What the engine took on a device at its start, if that is known.
+        public var taken_bytes: Int?
         /// The context that fitted, in tokens.
         public var context: Int?
         public var requests: Int

@@ -69,8 +69,9 @@ struct ModelsExplainCommand: DataDirectoryCommand {
         let replicas = view.replicas.map { replica in
             let memory = replica.reserved_bytes > 0 ? ", \(Human.bytes(replica.reserved_bytes)) reserved" : ""
             let estimate = replica.estimated_bytes.map { ", \(Human.bytes($0)) estimated" } ?? ""
+            let taken = replica.taken_bytes.map { ", \(Human.bytes($0)) taken" } ?? ""
             let context = replica.context.map { ", context of \($0) tokens" } ?? ""
-            return "\(replica.place): \(replica.progress ?? replica.state)\(memory)\(estimate)\(context)"
+            return "\(replica.place): \(replica.progress ?? replica.state)\(memory)\(estimate)\(taken)\(context)"
                 + "\(replica.outdated ? ", outdated" : ""); \(replica.reason)"
         }
         let candidates = view.candidates ?? []

@@ -8,9 +8,10 @@ struct ReadGPUsCommand: ParsableCommand {
 
     @Option var library: String?
     @Option var lister: String?
+    @Flag var loads = false
 
     func run() throws {
-        if let lister = self.lister { ListerProcess.become(lister) }
+        if let lister = self.lister { ListerProcess.become(lister, loads: self.loads) }
         try GPUResponder.run(library: self.library)
     }
 }

@@ -19,6 +19,17 @@ import Testing
         #expect(obstacle.isLasting && obstacle.reason.contains("by model/a on another node of that machine"))
     }
 
+    @Test func aReservationIsRaisedOnlyAsFarAsTheCardHasRoom() {
+        var ledger = Ledger()
+        for _ in 0..<2 {
+            let replica = Ledger.Replica(key: "k", revision: "", node: "n", boot: 1, devices: ["gpu.0"], bytes: 8)
+            ledger.apply(.reserve(replica: replica, capacities: [24]), at: 0)
+        }
+        let cards = [Card(name: "gpu.0", uuid: nil, nodeLimit: 24, limit: 24)]
+        for (id, bytes) in [(1, 4), (1, 20), (2, 9)] { ledger.apply(.raise(id: id, cards: cards, bytes: bytes), at: 0) }
+        #expect(ledger.replicas.map(\.bytes) == [16, 8])
+    }
+
     @Test func declaredLimitsSplitACardBetweenNodes() {
         var ledger = Ledger()
         func assign(on node: String) -> Bool {

@@ -40,7 +40,10 @@ import Testing
     }
 
     @Test(arguments: [
-        ("vllm", "--host 127.0.0.1 --port 1 --tensor-parallel-size 2 --gpu-memory-utilization 0.25 --extra"),
+        (
+            "vllm",
+            "--host 127.0.0.1 --port 1 --tensor-parallel-size 2 --max-model-len auto --gpu-memory-utilization 0.25 --extra"
+        ),
         (
             "tgi",
             "--hostname 127.0.0.1 --port 1 --num-shard 2 --master-port 2 --shard-uds-path /d/tgi-1 --cuda-memory-fraction 0.25 --extra"

@@ -34,7 +34,8 @@ import Testing
     @Test func theEstimatorGetsOnlyOptionsThatItKnows() {
         let arguments = ["--jinja", "--mmproj", "/p", "--cache_type_k", "q8_0", "-np", "-1", "-cmoe", "-c", "9"]
         let settings = LlamaSettings(arguments: arguments, variables: ["LLAMA_ARG_CTX_SIZE": "7"])
-        #expect(settings.sizingArguments == ["--cache-type-k", "q8_0", "-cmoe", "--parallel", "1"])
+        #expect(settings.sizingArguments == ["--cache-type-k", "q8_0", "-cmoe"])
+        #expect(settings.slots == 4 && settings.contextParts == 1)
         #expect(settings.context == 9 && settings.projector == "/p")
     }
 

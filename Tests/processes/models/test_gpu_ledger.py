@@ -42,7 +42,9 @@ class Accounts(GPUCase):
         (replica,) = view["replicas"]
         self.assertEqual((view["commit"], view["warnings"], replica["context"]), (commit, [], context))
         self.assertLessEqual(replica["estimated_bytes"], replica["reserved_bytes"])
-        self.assertRegex(self.explain("new"), rf"(?s)commit {commit}.*GiB estimated, context of {context} tokens")
+        self.assertRegex(
+            self.explain("new"), rf"(?s)commit {commit}.*GiB estimated, \S+ taken, context of {context} tokens"
+        )
         self.assertEqual(self.view("old")["replicas"], [])
 
     def test_a_model_that_turns_out_too_large_is_refused_with_the_sizes(self) -> None:

@@ -59,6 +59,20 @@ class SoftwareGPUs(unittest.TestCase):
     "NOT TESTED HERE: there is no llama.cpp (scripts/setup installs it with micromamba)",
 )
 class RealEstimator(GPUCase):
+    def test_a_device_that_the_lister_passes_over_gets_no_replica(self) -> None:
+        # No software device is integrated, so the wrapper makes llama.cpp pass over the first one.
+        lister = self.mesh.folder / "lister"
+        lister.write_text(
+            f'#!/bin/sh\nexport GGML_VK_VISIBLE_DEVICES=0,0 VK_DRIVER_FILES="{LLAMA}/share/vulkan/icd.d"\n'
+            f'exec "{LLAMA}/bin/llama-server" "$@" --device Vulkan1\n'
+        )
+        lister.chmod(0o755)
+        self.start(Machine(flags=["--gpu-lister", str(lister)]))
+        self.wait("both devices are known", lambda: len(self.gpus("alpha")) == 2)
+        self.deploy("chat", gpu={"memory": "16MiB"}, replicas={"min": 0})
+        self.assertIn("it has room on gpu.1", self.explain("chat"))
+        self.assertIn("to use its integrated GPU", self.deploy("both", gpu={"memory": "16MiB", "count": 2}))
+
     def test_a_failed_estimate_names_its_first_cause(self) -> None:
         self.start(Machine(RTX_4090, build="Vulkan"))
         # The stand-in lists the devices, and the real estimator beside it reads the file.

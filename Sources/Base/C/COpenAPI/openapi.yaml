@@ -4402,7 +4402,8 @@ components:
             properties:
               {id: {type: integer}, node: {type: string}, state: {type: string}, progress: {type: string}, reason: {type: string},
                outdated: {type: boolean}, devices: {$ref: '#/components/schemas/Names'}, reserved_bytes: {type: integer},
-               estimated_bytes: {type: integer}, context: {type: integer}, requests: {type: integer}, tokens_per_second: {type: number}}
+               estimated_bytes: {type: integer}, taken_bytes: {type: integer},
+               context: {type: integer}, requests: {type: integer}, tokens_per_second: {type: number}}
         failures:
           type: array
           items:

@@ -8,10 +8,12 @@ internal import Synchronization
 /// A long-running program, in the same surroundings as an actor's program.
 public final class SupervisedProgram: Sendable {
     private static let linesKept = 8
+    private static let errorsKept = 4
     private static let loggedMax = (lines: 500, seconds: 5)
 
     private let execution: ExecProcess.Running
-    private let output = Mutex<(lines: [String], openStreams: Int)>(([], 2))
+    private let output = Mutex<(lines: [String], errors: [String], openStreams: Int)>(([], [], 2))
+    private let isLogged = Atomic(true)
 
     private init(_ execution: ExecProcess.Running) { self.execution = execution }
 
@@ -39,6 +41,15 @@ public final class SupervisedProgram: Sendable {
 
     /// How it ended, or nil while it runs.
     public var exit: String? { ExitStatus(of: self.execution.processIdentifier.value)?.description }
+
+    /// The last distinct exceptions in its output, such as `ValueError: ...`, with the oldest first.
+    public var errors: [String] { self.output.withLock { $0.errors }.map { Secrets.redactor.redact($0) } }
+
+    /// Logs no further output, and forgets the errors so far.
+    public func stopLogging() {
+        self.isLogged.store(false, ordering: .relaxed)
+        self.output.withLock { $0.errors = [] }
+    }
 
     /// Sends SIGTERM to the program, which is expected to end its children.
     public func terminate() { try? self.execution.send(signal: .terminate, toProcessGroup: false) }
@@ -68,6 +79,16 @@ public final class SupervisedProgram: Sendable {
         return value
     }
 
+    private func noteError(in line: String) {
+        guard let mark = line.firstRange(of: "Error: ") ?? line.firstRange(of: "Exception: ") else { return }
+        // A prefix names the process and the time, and differs between the repeats of one error.
+        let start = line[..<mark.lowerBound].lastIndex(of: " ").map(line.index(after:)) ?? line.startIndex
+        let error = String(line[start...])
+        self.output.withLock {
+            if !$0.errors.contains(error) { $0.errors = ($0.errors + [error]).suffix(Self.errorsKept) }
+        }
+    }
+
     private func read(_ stream: SubprocessOutputSequence, into logger: Logger) async {
         var buffers = stream.makeAsyncIterator()
         var splitter = LineSplitter(lineBytesMax: 4096)
@@ -82,6 +103,8 @@ public final class SupervisedProgram: Sendable {
             let lines = split.map { OutputLine(String(decoding: $0.bytes, as: UTF8.self)) }.filter { !$0.text.isEmpty }
             self.output.withLock { $0.lines = ($0.lines + lines.map(\.text)).suffix(Self.linesKept) }
             for line in lines {
+                self.noteError(in: line.text)
+                guard self.isLogged.load(ordering: .relaxed) else { continue }
                 if line.level < .warning { logged.mild += 1 } else { logged.severe += 1 }
                 let count = line.level < .warning ? logged.mild : logged.severe
                 if count <= Self.loggedMax.lines {

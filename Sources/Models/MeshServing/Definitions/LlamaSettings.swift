@@ -25,22 +25,25 @@ struct LlamaSettings: Sendable {
     var fitsLayers: Bool { self.layers == "auto" || self.layers == "-1" }
 
     /// The number of equal parts into which the context is divided. By default, all slots share the whole context.
-    var contextParts: Int {
-        let isShared = self.has("-kvu", "--kv-unified")
-        let slots = self.value("LLAMA_ARG_N_PARALLEL", "-np", "--parallel").flatMap { Int($0) } ?? 1
-        return isShared ? 1 : min(max(1, slots), 256)
+    var contextParts: Int { self.has("-kvu", "--kv-unified") ? 1 : self.givenSlots ?? 1 }
+
+    /// The requests that the server works on at once.
+    var slots: Int { self.givenSlots ?? 4 }
+
+    /// Nil for -1, which is the server's default.
+    private var givenSlots: Int? {
+        let slots = self.value("LLAMA_ARG_N_PARALLEL", "-np", "--parallel").flatMap { Int($0) }
+        return slots.flatMap { $0 > 0 ? min($0, 256) : nil }
     }
 
-    /// The options for `llama-fit-params`, except the model and the context.
+    /// The options for `llama-fit-params`, except the model, the context and the slots.
     var sizingArguments: [String] {
-        let given = self.arguments.indices.flatMap { index -> [String] in
+        self.arguments.indices.flatMap { index -> [String] in
             let option = Self.option(self.arguments[index])
             if Self.sizingFlags.contains(option) { return [option] }
             guard Self.sizingOptions.contains(option), index + 1 < self.arguments.count else { return [] }
             return [option, self.arguments[index + 1]]
         }
-        // The tool aborts on -1, which is the server's default.
-        return given + ["--parallel", "\(self.contextParts)"]
     }
 
     private func has(_ names: String...) -> Bool { self.arguments.contains { names.contains(Self.option($0)) } }

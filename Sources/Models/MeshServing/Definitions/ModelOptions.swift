@@ -53,6 +53,11 @@ extension ModelOptions {
             let hint = "write hf://OWNER/REPO/FILE, where FILE is one of that repository's .gguf files"
             throw spec.error("source", "must name a file for this engine", hint: hint)
         }
+        if self.engine == .ollama, self.source?.isSplit == true {
+            spec.refuse(
+                "source", "is a part of a split GGUF, which Ollama cannot import",
+                hint: "use the engine llama.cpp, or join the parts with 'llama-gguf-split --merge'")
+        }
         if self.engine == .onnx { self.tokenizer = try spec.optional("tokenizer") ?? self.source?.tokenizer }
         self.aliases = try spec.optional("aliases") ?? []
         guard self.aliases.count <= 64,
@@ -154,6 +159,11 @@ enum ModelSource: Hashable, Sendable {
         }
     }
 
+    fileprivate var isSplit: Bool {
+        guard case .path(let path) = self else { return self.parts.count > 1 }
+        return ModelSource.hub(HubFile(repository: "", revision: "", path: path)).isSplit
+    }
+
     fileprivate var isONNXFile: Bool {
         switch self {
         case .path(let path): path.hasSuffix(".onnx") || path.hasSuffix(".ort")
@@ -183,6 +193,13 @@ extension ModelSource: Decodable {
         let areSafe = (parts.prefix(1) + name + parts.dropFirst(2)).allSatisfy { part in
             !part.isEmpty && !part.hasPrefix(".")
                 && part.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "._-+=".contains($0)) }
+        }
+        if name.count > 1, name[1].contains("%") || name[1] == "refs" && parts.count > 3 {
+            let (fault, hint) = (
+                "has a revision with a slash", "name that revision's commit: hf://OWNER/REPO@COMMIT/FILE"
+            )
+            guard areSafe else { throw decoder.error(fault, hint: hint) }
+            decoder.refuse(fault, hint: hint)
         }
         guard text.hasPrefix("hf://"), !name.isEmpty, areSafe else {
             throw decoder.error(

@@ -9,10 +9,16 @@ extension Deployment {
             || self.placement.requires?.names(device) == true
     }
 
+    /// Many integrated GPUs are slower than the CPU, so one beside a discrete GPU is used only if `requires` names it.
+    func passesOver(_ device: GPUDevice) -> Bool {
+        device.isSecondary == true && self.placement.requires?.names(device) != true
+    }
+
     /// Whether a replica may get the device if it is large enough.
     func accepts(_ device: GPUDevice, of member: MemberFacts?) -> Bool {
         // CUDA cannot spread one process over several MIG instances.
         guard self.acceptsVendor(of: device), (self.gpu?.count ?? 1) == 1 || !device.isInstance else { return false }
+        guard !self.passesOver(device) else { return false }
         guard let member, let requirement = self.placement.requires else { return true }
         return requirement.evaluate(member.only(device)).qualifies
     }

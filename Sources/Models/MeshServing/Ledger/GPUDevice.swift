@@ -25,6 +25,8 @@ public struct GPUDevice: Codable, Hashable, Sendable {
     public var listedName: String?
     /// The operator has declared its model or its memory.
     public var isDeclared: Bool?
+    /// It is an integrated GPU, and its node also has a discrete one.
+    public var isSecondary: Bool?
 
     var isInstance: Bool { self.name.contains(".mig.") }
 
@@ -46,7 +48,13 @@ public struct GPUDevice: Codable, Hashable, Sendable {
 
     /// The variables that show a CUDA or ROCm program these devices and no others.
     public static func environment(for devices: [GPUDevice]) -> [String: String] {
-        self.environment(for: devices, inherited: ProcessInfo.processInfo.environment["CUDA_VISIBLE_DEVICES"])
+        let own = ProcessInfo.processInfo.environment
+        let isROCm = devices.contains { $0.backend == "rocm" }
+        let inherited = (isROCm ? own["HIP_VISIBLE_DEVICES"] : nil) ?? own["CUDA_VISIBLE_DEVICES"]
+        var variables = self.environment(for: devices, inherited: inherited)
+        // ROCm prefers its own variable, which a program may inherit from the daemon.
+        if isROCm { variables["HIP_VISIBLE_DEVICES"] = variables["CUDA_VISIBLE_DEVICES"] }
+        return variables
     }
 
     /// - Parameter inherited: the daemon's own `CUDA_VISIBLE_DEVICES`, under which llama.cpp numbered its devices.
@@ -59,7 +67,8 @@ public struct GPUDevice: Codable, Hashable, Sendable {
             let visible = numbers.map { entries.indices.contains($0) ? entries[$0] : "\($0)" }
             return ["CUDA_VISIBLE_DEVICES": visible.joined(separator: ",")]
         }
-        let uuids = devices.compactMap(\.uuid).filter { !$0.hasPrefix(self.listedPrefix) }
+        // CUDA takes a UUID only with one of these prefixes, which that of a Jetson lacks.
+        let uuids = devices.compactMap(\.uuid).filter { $0.hasPrefix("GPU-") || $0.hasPrefix("MIG-") }
         guard uuids.count < devices.count else { return ["CUDA_VISIBLE_DEVICES": uuids.joined(separator: ",")] }
         // A device that an operator declared may have no UUID. CUDA counts as the driver does only in bus order.
         let indexes = devices.map { $0.name.split(separator: ".")[1] }

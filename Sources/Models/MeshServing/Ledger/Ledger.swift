@@ -69,6 +69,8 @@ struct Ledger: Codable, Hashable, Sendable {
         case reserve(replica: Replica, capacities: [Int])
         case need(id: Int, need: GPUNeed)
         case assign(id: Int, cards: [Card], bytes: Int)
+        /// The engine has taken more than its reservation, which grows as far as the cards have room.
+        case raise(id: Int, cards: [Card], bytes: Int)
         case identify(id: Int, uuids: [String])
         case ready(id: Int)
         case keep(id: Int)
@@ -168,6 +170,13 @@ struct Ledger: Codable, Hashable, Sendable {
             guard self.record(need, of: id, at: now) else { return false }
         case .assign(let id, let cards, let bytes):
             guard self.assign(cards, bytes: bytes, to: id, at: now) else { return false }
+        case .raise(let id, let cards, let bytes):
+            guard let index = self.replicas.firstIndex(where: { $0.id == id }), case let replica = self.replicas[index],
+                cards.map(\.name) == replica.devices,
+                let room = cards.map({ self.room(on: $0, of: replica.node, boot: replica.boot, without: [id]) }).min(),
+                min(bytes, room) > replica.bytes
+            else { return false }
+            self.replicas[index].bytes = min(bytes, room)
         case .identify(let id, let uuids):
             guard let index = self.replicas.firstIndex(where: { $0.id == id && $0.uuids == nil }) else { return false }
             self.replicas[index].uuids = uuids

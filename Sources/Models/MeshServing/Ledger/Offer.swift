@@ -54,7 +54,11 @@ struct Offer {
         let usable = report.devices.filter {
             deployment.accepts($0, of: site.facts) && need?.unusable.contains($0.name) != true
         }
-        self.devices = try Self.devices(for: request, among: usable)
+        do { self.devices = try Self.devices(for: request, among: usable) } catch {
+            guard let integrated = report.devices.first(where: deployment.passesOver) else { throw error }
+            let example = "gpu.model == \"\(integrated.model ?? "NAME")\""
+            throw Refusal(reason: "\(error.reason); to use its integrated GPU, put \(example) into spec.requires")
+        }
 
         let failure = failures.first { $0.node == site.id }
         if let failure, let latest = failures.last {
@@ -116,7 +120,7 @@ struct Offer {
             return (device, staying.count { $0.key == self.key }, room)
         }
         guard fitting.count >= self.request.count else { return nil }
-        // The tightest fit leaves the large gaps to large models. A GPU beside an NVIDIA card is often an integrated one.
+        // The tightest fit leaves the large gaps to large models. NVIDIA's cards come before those of other vendors.
         return fitting.sorted {
             ($0.device.isCUDAOrDeclared ? 0 : 1, $0.twins, $0.room, $0.device.name)
                 < ($1.device.isCUDAOrDeclared ? 0 : 1, $1.twins, $1.room, $1.device.name)

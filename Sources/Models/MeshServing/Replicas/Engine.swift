@@ -39,9 +39,13 @@ extension Engine {
         let port = "\(given.port)"
         let count = "\(max(1, given.devices.count))"
         // vLLM and TGI take most of a device unless they are told their share of it.
-        let share = deployment.gpu.flatMap { gpu in
-            given.devices.map { $0.driverTotal ?? $0.total }.max()
-                .map { "\(Double(max(1, gpu.bytes / max(1, $0 / 1000))) / 1000)" }
+        func share(_ bytes: (_ reserved: Int, _ used: Int) -> Int) -> Double? {
+            guard let gpu = deployment.gpu else { return nil }
+            let thousandths = given.devices.map { device in
+                let total = device.driverTotal ?? device.total
+                return bytes(gpu.bytes, max(0, total - device.free)) / max(1, total / 1000)
+            }
+            return thousandths.min().map { Double(max(1, $0)) / 1000 }
         }
         let revision = given.commit ?? options.revision
         switch options.engine {
@@ -73,7 +77,13 @@ extension Engine {
                 command: ["vllm", "serve", given.source, "--served-model-name", name]
                     + options.aliases.filter { !adapters.contains($0) }
                     + ["--host", "127.0.0.1", "--port", port, "--tensor-parallel-size", count])
-            if let share { self.command += ["--gpu-memory-utilization", share] }
+            if let share = share({ reserved, _ in reserved }) {
+                // Otherwise vLLM does not start unless the model's whole context fits the share.
+                if !options.servesEmbeddings, !options.hasArgument("--max-model-len", "--config") {
+                    self.command += ["--max-model-len", "auto"]
+                }
+                self.command += ["--gpu-memory-utilization", "\(share)"]
+            }
             if let parser = options.toolParser { self.command += ["--tool-call-parser", parser] }
             if options.toolParser != nil || options.hasArgument("--tool-call-parser"),
                 !options.hasArgument("--enable-auto-tool-choice", "--no-enable-auto-tool-choice")
@@ -86,7 +96,14 @@ extension Engine {
                 "--num-shard", count, "--master-port", "\(given.sparePort)", "--shard-uds-path",
                 "\(given.directory)/tgi-\(port)",
             ])
-            if let share { self.command += ["--cuda-memory-fraction", share] }
+            // TGI fills a card until all programs together use its fraction times TGI_WIGGLE_ROOM. The latter must be
+            // below 1, and by default leaves a tenth for the buffers of requests.
+            if let share = share({ reserved, used in used * 10 / 9 + reserved }) {
+                if !options.hasArgument("--cuda-memory-fraction") {
+                    self.command += ["--cuda-memory-fraction", "\(min(share, 1))"]
+                }
+                self.defaults["TGI_WIGGLE_ROOM"] = "\(min(max(share, 1) * 0.9, 0.999))"
+            }
         case .onnx where given.tokenizer.isEmpty:
             let script = given.directory + "/onnx_chat_server.py"
             self.init(
@@ -102,6 +119,11 @@ extension Engine {
                 files: [script: PackageResources.onnx_server_py])
         case .ollama:
             self = Self.ollama(name, embeds: options.servesEmbeddings, given)
+            // Ollama chooses its context by the memory that it may use: 4,096 tokens below 23 GiB, and more than this
+            // only from 47 GiB.
+            if given.devices.reduce(0, { $0 + (deployment.gpu?.bytes ?? $1.total) }) < 47 << 30 {
+                self.defaults["OLLAMA_CONTEXT_LENGTH"] = "32768"
+            }
             self.preparations += options.aliases.map { .run(["cp", name, $0]) }
         }
         if let revision, options.engine != nil, !options.hasArgument("--revision") {
@@ -124,9 +146,6 @@ extension Engine {
             // Another replica on this node may be importing into the same directory.
             "OLLAMA_NOPRUNE": "1",
         ]
-        // Ollama's context is 4,096 tokens on most machines. From 47 GiB of GPU
-        // memory its own choice is larger than this.
-        if given.devices.reduce(0, { $0 + $1.total }) < 47 << 30 { engine.defaults["OLLAMA_CONTEXT_LENGTH"] = "32768" }
         var modelfile = given.source
         if !modelfile.lowercased().hasSuffix("modelfile") {
             modelfile = home + "/Modelfile"

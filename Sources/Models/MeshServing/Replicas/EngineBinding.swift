@@ -44,7 +44,7 @@ struct EngineBinding: Sendable {
         return binding
     }
 
-    /// Ollama uses every back end that it finds, and all memory except its overhead.
+    /// Ollama uses every back end that it finds, and all memory except a margin.
     static func ollama(_ claim: GPUClaim) async throws -> EngineBinding {
         var binding = try await self.plain(claim)
         let devices = binding.devices
@@ -53,10 +53,34 @@ struct EngineBinding: Sendable {
         if backends.isSubset(of: ["cuda", "rocm"]) { binding.variables["OLLAMA_VULKAN"] = "0" }
         if backends == ["vulkan"] { binding.variables["OLLAMA_VULKAN"] = "1" }
         if backends.isDisjoint(with: ["rocm", "any"]) { binding.variables["ROCR_VISIBLE_DEVICES"] = "-1" }
+        if !devices.isEmpty { binding.variables["OLLAMA_IGPU_ENABLE"] = "1" }
         if claim.writtenBytes > 0, let margin = devices.map(claim.margin).max() {
+            // Since 0.30, Ollama lets llama.cpp fit a GGUF model, which only the second variable limits.
             binding.variables["OLLAMA_GPU_OVERHEAD"] = "\(margin)"
+            binding.variables["LLAMA_ARG_FIT_TARGET"] = "\(margin >> 20)"
         }
         return binding
+    }
+
+    /// Throws if the variables cannot keep the engine on its devices. llama.cpp is bound by its own names instead.
+    func check(for deployment: Deployment, among all: [GPUDevice]) throws(ReplicaFailure) {
+        let engine = deployment.model?.engine
+        guard engine != .llamaCpp, deployment.gpu != nil else { return }
+        let backends = ["cuda", "rocm"] + (engine == .ollama || engine == nil ? ["vulkan"] : [])
+        for device in self.devices where device.isDeclared != true {
+            // No variable hides a SYCL device, and a node's only GPU needs none.
+            guard let backend = device.backend, !backends.contains(backend), backend == "vulkan" || all.count > 1
+            else { continue }
+            throw ReplicaFailure(
+                "the engine cannot be bound to \(device.name), which the node knows only through \(backend); give "
+                    + "--gpu-lister a build of llama.cpp for \(backends.joined(separator: " or ")), or use that engine")
+        }
+        for (name, value) in self.variables where name.hasSuffix("_VISIBLE_DEVICES") {
+            guard let own = deployment.environment[name], own != value else { continue }
+            throw ReplicaFailure(
+                "spec.env sets \(name), so the engine cannot be bound to its GPU; remove that variable, and select a "
+                    + "GPU with spec.requires")
+        }
     }
 }
 
@@ -68,7 +92,10 @@ extension EngineFit {
 
     /// Reads Ollama's `/api/ps`, and throws if a model with a reservation has been loaded on the CPU.
     mutating func read(ollamaProcesses processes: JSONValue, needsGPU: Bool) throws(ReplicaFailure) {
-        guard let model = processes["models"]?.array?.first, let size = model["size"]?.integer else { return }
+        guard let model = processes["models"]?.array?.first, let size = model["size"]?.integer else {
+            guard needsGPU else { return }
+            throw ReplicaFailure("Ollama does not say where it has loaded the model; check its output in the log")
+        }
         self.context = model["context_length"]?.integer
         guard needsGPU else { return }
         let onGPU = model["size_vram"]?.integer ?? 0
@@ -78,6 +105,7 @@ extension EngineFit {
                     + "the model takes \(Human.bytes(size))")
         }
         self.estimatedBytes = size
+        self.takenBytes = onGPU
         if onGPU < size {
             self.warnings.append(
                 "only \(Human.bytes(onGPU)) of \(Human.bytes(size)) are on the GPU, and the rest runs on the CPU; "

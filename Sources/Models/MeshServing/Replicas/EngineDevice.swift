@@ -6,6 +6,7 @@ public struct EngineDevice: Hashable, Sendable {
     /// In bytes.
     public var total: Int
     public var free: Int
+    public var isIntegrated = false
 
     /// Such as `vulkan`, `cuda`, `rocm` or `sycl`.
     public var backend: String { self.name.prefix { !$0.isNumber }.lowercased() }
@@ -13,6 +14,15 @@ public struct EngineDevice: Hashable, Sendable {
     /// The devices of a listing, in its order. Log lines are skipped, and so are devices without memory, such as BLAS.
     public static func all(inListing listing: String) -> [EngineDevice] {
         listing.split(whereSeparator: \.isNewline).compactMap { EngineDevice(line: $0) }.filter { $0.total > 0 }
+    }
+
+    /// Whether the verbose log of loading a model shows the device as an integrated GPU.
+    ///
+    /// Only some builds log Vulkan's own word for that. All of them pass over an integrated GPU if there is another.
+    public func isIntegrated(inLog log: String) -> Bool {
+        let start = "ggml_vulkan: \(self.name.dropFirst("Vulkan".count)) = \(self.description)"
+        return log.split(whereSeparator: \.isNewline).contains { $0.contains(start) && $0.contains("| uma: 1") }
+            || log.contains("using device ") && !log.contains("using device \(self.name) ")
     }
 }
 

@@ -52,8 +52,8 @@ struct EngineWatch: Sendable {
     }
 
     private func watchDevices() async throws {
-        // Listed devices are read only once a minute, and the planner must see the memory that the engine took.
-        if self.devices.contains(where: { $0.listedName != nil }) { await self.host.readGPUs() }
+        // Listed devices are read only once a minute, and the planner must see the memory that a worker took.
+        if self.address == nil, self.devices.contains(where: { $0.listedName != nil }) { await self.host.readGPUs() }
         while true {
             try await Task.sleep(for: Self.deviceInterval)
             let lost = self.host.lostGPUs

@@ -9,21 +9,26 @@ struct Estimate: Equatable, Sendable {
     var bytes: Int
     /// The context's cache, on all devices and the host.
     var cacheBytes: Int
+    /// What stays in the host's memory.
+    var hostBytes = 0
 }
 
 extension Estimate {
     /// Reads the lines `DEVICE MODEL CONTEXT COMPUTE`, in MiB, that `llama-fit-params --fit-print on` prints.
+    ///
+    /// Of several lines for one device, the largest size in each column counts.
     init?(printed: String, context: Int?, otherBytes: Int) {
-        let rows = printed.split(whereSeparator: \.isNewline).compactMap { line -> (isHost: Bool, sizes: [Int])? in
+        let lines = printed.split(whereSeparator: \.isNewline).compactMap { line -> (Substring, [Int])? in
             let words = line.split(separator: " ")
             let sizes = words.dropFirst().compactMap { UInt32($0) }.map { Int($0) << 20 }
-            return words.count == 4 && sizes.count == 3 ? (words[0] == "Host", sizes) : nil
+            return words.count == 4 && sizes.count == 3 ? (words[0], sizes) : nil
         }
+        let rows = Dictionary(lines) { zip($0, $1).map { max($0, $1) } }
         guard !rows.isEmpty else { return nil }
-        let largest = rows.filter { !$0.isHost }.map { $0.sizes.reduce(0, +) }.max() ?? 0
+        let largest = rows.filter { $0.key != "Host" }.map { $0.value.reduce(0, +) }.max() ?? 0
         self.init(
             context: context, bytes: largest + otherBytes + Self.driverBytes,
-            cacheBytes: rows.reduce(0) { $0 + $1.sizes[1] })
+            cacheBytes: rows.values.reduce(0) { $0 + $1[1] }, hostBytes: rows["Host"]?.reduce(0, +) ?? 0)
     }
 }
 

@@ -27,6 +27,11 @@ struct GPUClaim: Sendable {
         try await self.replica.untilAssigned(need ?? GPUNeed(least: self.writtenBytes, wanted: self.writtenBytes))
         let entry = self.replica.entry
         guard !entry.devices.isEmpty else { return [] }
+        let deadline = ContinuousClock.now + self.replica.deployment.startTimeout
+        while self.replica.neighbors.mustWait, .now < deadline {
+            self.replica.progress = "waiting for another replica on its GPU to start"
+            try await self.replica.changed.wait(after: self.replica.changed.version)
+        }
         await self.host.readGPUs()
         let all = self.host.gpus
         return try entry.devices.map { name in

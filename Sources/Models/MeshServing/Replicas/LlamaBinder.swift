@@ -7,6 +7,8 @@ internal import MeshPlacement
 struct LlamaBinder: Sendable {
     /// An upper bound for the cache of one token. Common models take between 32 and 384 KiB.
     private static let tokenBytesMax = 512 << 10
+    /// CUDA needs several hundred MiB of a card even to list it. On a fuller one, llama.cpp lists 0 MiB or aborts.
+    private static let listingBytes = 1 << 30
 
     let claim: GPUClaim
     let options: ModelOptions
@@ -72,6 +74,8 @@ struct LlamaBinder: Sendable {
         var binding = try await self.bound(to: self.claim.acquire(need))
         let reserved = self.claim.replica.entry.bytes
         let chosen = usual.bytes <= reserved ? usual : try await search.largest(within: reserved)
+        // Only the guess of `makeRoom` can be too small. The next replica can ask the card before it reserves.
+        guard chosen.bytes <= reserved else { throw ReplicaRunner.Stopped() }
         binding.use(chosen, isSet: self.tools(binding).settings.context != nil)
         if chosen != usual { binding.warnOfSmallContext(chosen, usual.bytes) }
         return binding
@@ -85,7 +89,7 @@ struct LlamaBinder: Sendable {
         let margins = binding.devices.map { "\(self.claim.margin(on: $0) >> 20)" }
         binding.variables["LLAMA_ARG_FIT_TARGET"] = margins.joined(separator: ",")
         // Memory beyond the reservation may be another replica's, which has not allocated it yet.
-        guard let reason, !self.claim.replica.sharesDevices else { return binding }
+        guard let reason, !self.claim.replica.neighbors.exist else { return binding }
         binding.fit.warnings.append("the engine may exceed its reservation, because \(reason)")
         // The margin must not shorten the usual context while the card has room. A floor that does not fit ends the engine.
         let taken = max(written * binding.devices.count, self.tools(binding).size(of: self.model))
@@ -93,6 +97,23 @@ struct LlamaBinder: Sendable {
         let tokens = ContextSearch.tokensMin + max(0, spare) / Self.tokenBytesMax / 256 * 256
         binding.variables["LLAMA_ARG_FIT_CTX"] = "\(min(tokens, ContextSearch.usualTokens))"
         return binding
+    }
+
+    /// Gets devices that are too full for the engine to ask them, by its estimate for the CPU.
+    private func makeRoom(on full: [GPUDevice], avoiding unusable: [String]) async throws -> [GPUDevice] {
+        let tools = self.tools(EngineBinding(variables: ["CUDA_VISIBLE_DEVICES": "", "LLAMA_ARG_DEVICE": "none"]))
+        let (count, written) = (self.deployment.gpu?.count ?? 1, self.claim.writtenBytes)
+        var search = ContextSearch(fixed: tools.settings.context) {
+            var estimate = try await tools.estimate(model: self.model, context: $0)
+            estimate.bytes += estimate.hostBytes / count
+            return estimate
+        }
+        // A model that is larger than the card may keep some of its layers on the CPU.
+        let all = (try? await search.sizes(downTo: written)) ?? []
+        let sizes = all.filter { size in full.contains { size + Estimate.driverBytes <= $0.total } }
+        let least = self.isEstimated ? max(sizes.last ?? 0, Self.listingBytes) : written
+        let need = GPUNeed(least: least, wanted: max(least, sizes.first ?? 0), between: sizes, unusable: unusable)
+        return try await self.claim.acquire(need)
     }
 
     // MARK: Devices
@@ -113,16 +134,17 @@ struct LlamaBinder: Sendable {
     }
 
     /// A binding to devices like those that the replica will get, and the names of those that the engine cannot use.
-    /// It fails before another model is evicted in vain.
+    /// It fails before another model is evicted in vain, unless the engine cannot ask a card until that has happened.
     private func trial() async throws -> (binding: EngineBinding, unusable: [String]) {
         let count = self.deployment.gpu?.count ?? 1
         let candidates = await self.claim.candidates().sorted { $0.free > $1.free }
-        guard candidates.count > count else {
+        let full = candidates.filter { $0.isSelectedByCUDA && $0.backend == "cuda" && $0.free < Self.listingBytes }
+        guard candidates.count > count || !full.isEmpty else {
             let binding = try await self.bound(to: candidates)
             return (binding, [])
         }
         var (usable, unusable): ([GPUDevice], [String]) = ([], [])
-        for device in candidates {
+        for device in candidates where !full.contains(device) {
             do {
                 usable += try await self.bound(to: [device]).devices
             } catch let failure as ReplicaFailure {
@@ -130,6 +152,7 @@ struct LlamaBinder: Sendable {
                 guard candidates.count - unusable.count >= count else { throw failure }
             }
         }
+        if usable.count < count { usable = try await self.makeRoom(on: full, avoiding: unusable) }
         let binding = try await self.bound(to: Array(usable.prefix(count)))
         return (binding, unusable)
     }

@@ -18,8 +18,13 @@ struct LlamaTools: Sendable {
         LlamaSettings(arguments: Array(self.server.command.dropFirst()), variables: self.server.allVariables)
     }
 
-    /// The path of `llama-fit-params` beside the server, or beside the file that the server links to.
-    var estimator: String? {
+    /// The command of the estimator. llama.cpp's server images have it only as a subcommand of `llama`.
+    var estimator: [String]? {
+        self.path(of: Self.estimatorName).map { [$0] } ?? self.path(of: "llama").map { [$0, "fit-params"] }
+    }
+
+    /// A program beside the server, or beside the file that the server links to.
+    private func path(of name: String) -> String? {
         let program = self.server.command[0]
         let search = (self.server.allVariables["PATH"] ?? "").split(separator: ":").map { "\($0)/\(program)" }
         let base = self.server.directory ?? FileManager.default.currentDirectoryPath
@@ -27,7 +32,7 @@ struct LlamaTools: Sendable {
         guard let path = paths.first(where: FileManager.default.isExecutableFile) else { return nil }
         let file = URL(fileURLWithPath: path)
         return [file, file.resolvingSymlinksInPath()]
-            .map { $0.deletingLastPathComponent().appendingPathComponent(Self.estimatorName).path }
+            .map { $0.deletingLastPathComponent().appendingPathComponent(name).path }
             .first(where: FileManager.default.isExecutableFile)
     }
 
@@ -50,11 +55,8 @@ struct LlamaTools: Sendable {
     func addresses(of devices: [EngineDevice], model: String) async throws -> [String: String] {
         guard let estimator else { return [:] }
         let names = devices.map(\.name).joined(separator: ",")
-        let command = [
-            estimator, "--model", model, "--fit-print", "on", "--ctx-size", "4096", "--parallel", "1", "--device",
-            names,
-            "--verbose",
-        ]
+        let options = ["--fit-print", "on", "--ctx-size", "4096", "--parallel", "1", "--device", names, "--verbose"]
+        let command = estimator + ["--model", model] + options
         // The log goes to standard error, which is kept only after a failure.
         switch try await self.run(["/bin/sh", "-c", #"exec "$0" "$@" 2>&1"#] + command) {
         case .succeeded(let log), .failed(_, let log):
@@ -65,17 +67,25 @@ struct LlamaTools: Sendable {
 
     /// - Parameter context: nil for the model's limit.
     func estimate(model: String, context: Int?) async throws -> Estimate {
+        let settings = self.settings
+        var printed = ""
+        // The estimator cannot share a cache among slots. A sliding window and a recurrent state grow with the slots,
+        // and the compute buffer grows with the part of the context that one slot sees.
+        for slots in Set([settings.contextParts, settings.slots]).sorted() {
+            let options = ["--ctx-size", "\(context ?? 0)", "--parallel", "\(slots)"] + settings.sizingArguments
+            printed += try await self.printEstimate(model: model, options) + "\n"
+        }
+        let others = [settings.projector, settings.draft].compactMap(\.self).map(self.size).reduce(0, +)
+        if let estimate = Estimate(printed: printed, context: context, otherBytes: others) { return estimate }
+        throw ReplicaFailure("\(Self.estimatorName) printed no estimate")
+    }
+
+    private func printEstimate(model: String, _ options: [String]) async throws -> String {
         guard let estimator else {
             throw ReplicaFailure("there is no \(Self.estimatorName) beside \(self.server.command[0])")
         }
-        let settings = self.settings
-        let command = [estimator, "--model", model, "--fit-print", "on", "--ctx-size", "\(context ?? 0)"]
-        switch try await self.run(command + settings.sizingArguments) {
-        case .succeeded(let output):
-            let others = [settings.projector, settings.draft].compactMap(\.self).map(self.size).reduce(0, +)
-            let text = String(decoding: output, as: UTF8.self)
-            if let estimate = Estimate(printed: text, context: context, otherBytes: others) { return estimate }
-            throw ReplicaFailure("\(Self.estimatorName) printed no estimate")
+        switch try await self.run(estimator + ["--model", model, "--fit-print", "on"] + options) {
+        case .succeeded(let output): return String(decoding: output, as: UTF8.self)
         case .failed(let status, let output):
             // The estimator aborts if it cannot load the file, which can lose the lines of its log that say why.
             if let magic = Self.magic(of: model), magic != "GGUF" {

@@ -14,7 +14,8 @@ final class LocalReplica: Sendable {
         var entry: Ledger.Replica
         var need: GPUNeed?
         var fit: EngineFit?
-        var sharesDevices = false
+        var neighbors = Neighbors()
+        var cards: [Card] = []
         var phase = Phase.starting
         var progress = "starting"
         /// Set when it is to stop: the time by which its work must end.
@@ -50,10 +51,16 @@ final class LocalReplica: Sendable {
         set { self.state.withLock { $0.fit = newValue } }
     }
 
-    /// Whether another replica has a reservation on one of its devices.
-    var sharesDevices: Bool {
-        get { self.state.withLock { $0.sharesDevices } }
-        set { self.state.withLock { $0.sharesDevices = newValue } }
+    /// Only the supervisor changes them.
+    var neighbors: Neighbors {
+        get { self.state.withLock { $0.neighbors } }
+        set { self.state.withLock { $0.neighbors = newValue } }
+    }
+
+    /// Its devices, once its engine has started on them.
+    var cards: [Card] {
+        get { self.state.withLock { $0.cards } }
+        set { self.state.withLock { $0.cards = newValue } }
     }
 
     var phase: Phase {
@@ -102,8 +109,9 @@ final class LocalReplica: Sendable {
         self.onNeed()
     }
 
-    /// Takes over the devices that the ledger has assigned.
+    /// Takes over the devices that the ledger has assigned, and a raised reservation.
     func follow(_ entry: Ledger.Replica) {
+        self.state.withLock { if !$0.entry.isUnassigned { $0.entry.bytes = entry.bytes } }
         guard self.entry.isUnassigned, !entry.isUnassigned else { return }
         self.state.withLock { state in
             state.entry = entry

@@ -20,7 +20,8 @@ struct ReplicaFailure: Error {
 
 /// Runs one replica from the download to the end of its process.
 struct ReplicaRunner: Sendable {
-    private struct Stopped: Error {}
+    /// Ends the replica without a failure.
+    struct Stopped: Error {}
 
     /// After SIGTERM, for an engine that has no requests.
     private static let exitTimeout = Duration.seconds(5)
@@ -65,6 +66,7 @@ struct ReplicaRunner: Sendable {
             directory: self.files.directory)
         do {
             let binding = try await self.unlessInterrupted { try await self.bind(options, resources) }
+            try binding.check(for: self.deployment, among: self.host.gpus)
             try await self.startEngine(options, resources, binding)
         } catch let failure as ReplicaFailure where self.replica.phase == .starting {
             var wasCorrupt = false
@@ -113,7 +115,8 @@ struct ReplicaRunner: Sendable {
         let engine = Engine(self.deployment, options, resources)
         let defaults = engine.defaults.filter { ProcessInfo.processInfo.environment[$0.key] == nil }
             .merging(binding.variables) { $1 }
-        return (engine, self.exec(engine.command + binding.arguments, defaults, forced: engine.environment))
+        let exec = self.exec(engine.command + binding.arguments, defaults, forced: engine.environment)
+        return (engine, Hub.cleaningVariables(of: exec))
     }
 
     private func startEngine(_ options: ModelOptions, _ resources: Engine.Resources, _ binding: EngineBinding)
@@ -133,7 +136,7 @@ struct ReplicaRunner: Sendable {
             try await self.supervise(exec, port: port, watch: watch) {
                 while await !watch.isHealthy() { try await Task.sleep(for: .milliseconds(100)) }
                 for preparation in engine.preparations { try await self.prepare(preparation, exec, at: address) }
-                self.replica.fit = try await self.confirmed(binding.fit, by: options.engine, at: address)
+                self.replica.fit = try await self.confirmed(binding, by: options.engine, at: address)
             }
         }
     }
@@ -163,20 +166,26 @@ struct ReplicaRunner: Sendable {
     ) async throws {
         if self.replica.stopBy != nil { throw Stopped() }
         self.replica.progress = port == nil ? "connecting" : "loading"
-        // Engines write several lines for each request.
-        let output = port == nil ? self.logger : Logger(label: "engine") { _ in SwiftLogNoOpLogHandler() }
         let failure: String?
         do throws(HandlerStartError) {
-            failure = try await SupervisedProgram.run(exec, guardian: self.host.guardian, logger: output) { program in
+            failure = try await SupervisedProgram.run(exec, guardian: self.host.guardian, logger: self.logger) {
+                program in
                 do {
                     try await self.unlessInterrupted(program, timeout: self.deployment.startTimeout, untilReady)
+                    // Engines write several lines for each request.
+                    if port != nil { program.stopLogging() }
                     self.replica.phase = .ready(port: port)
                     self.logger.info("a replica is ready")
                     self.onChange()
                     try await self.unlessInterrupted(program) { try await watch.run() }
                 } catch let failure as ReplicaFailure {
                     self.replica.stop()
-                    return failure.reason + Self.quote(await program.kill())
+                    let last = await program.kill()
+                    // An engine with several processes ends with the traceback of the first, far below the cause.
+                    let errors =
+                        port == nil ? [] : program.errors.filter { error in !last.contains { $0.contains(error) } }
+                    return failure.reason + Self.quote(errors, as: "earlier errors", countMax: 900)
+                        + Self.quote(last, as: "last output", countMax: errors.isEmpty ? 1_200 : 700)
                 } catch {
                     await self.finish(program)
                 }
@@ -231,9 +240,9 @@ struct ReplicaRunner: Sendable {
         await wait(until: self.deployment.model == nil ? nil : .now + Self.exitTimeout)
     }
 
-    private static func quote(_ lines: [String]) -> String {
-        let text = lines.map { printable(String($0.prefix(300))) }.joined(separator: " | ")
-        return text.isEmpty ? "" : "; its last output: " + text.suffix(1_200)
+    private static func quote(_ lines: [String], as title: String, countMax: Int) -> String {
+        let text = lines.map { printable(String($0.prefix(400))) }.joined(separator: " | ")
+        return text.isEmpty ? "" : "; its \(title): " + text.suffix(countMax)
     }
 
     // MARK: Health
@@ -252,17 +261,25 @@ struct ReplicaRunner: Sendable {
             replica: self.replica, host: self.host, http: self.http, address: address, health: health, devices: devices)
     }
 
-    /// Adds what the engine says about the model that it has loaded.
-    private func confirmed(_ fit: EngineFit, by engine: ModelOptions.Engine?, at address: String) async throws
+    /// Adds what the engine says about the model that it has loaded, and what it has taken.
+    private func confirmed(_ binding: EngineBinding, by engine: ModelOptions.Engine?, at address: String) async throws
         -> EngineFit
     {
-        var fit = fit
+        var fit = binding.fit
         if engine == .llamaCpp, let properties = await self.document(at: address + "/props") {
             fit.read(llamaProperties: properties)
         }
-        if engine == .ollama, let processes = await self.document(at: address + "/api/ps") {
+        if engine == .vllm {
+            fit.context = await self.document(at: address + "/v1/models")?["data"]?.array?.first?["max_model_len"]?
+                .integer
+        }
+        if engine == .ollama {
+            let processes = await self.document(at: address + "/api/ps") ?? .null
             try fit.read(ollamaProcesses: processes, needsGPU: self.deployment.gpu != nil)
         }
+        if !binding.devices.isEmpty { await self.host.readGPUs() }
+        if self.deployment.gpu != nil { try fit.measure(self.replica, before: binding.devices, after: self.host.gpus) }
+        self.replica.cards = binding.devices.map { Card($0) }
         for warning in fit.warnings {
             self.logger.warning("a replica has a warning", metadata: ["reason": "\(warning)"])
         }

@@ -33,8 +33,10 @@ final class Supervisor: Sendable {
     }
 
     /// Stops what must stop. Returns the replicas to run, and what the ledger must be told.
+    ///
+    /// - Parameter mayRaise: all members know `Ledger.Change.raise`.
     func reconcile(
-        _ ledger: Ledger, deployment: (String) -> Deployment?
+        _ ledger: Ledger, mayRaise: Bool = true, deployment: (String) -> Deployment?
     ) -> (starts: [LocalReplica], reports: [Ledger.Change]) {
         let entries = ledger.replicas.filter { $0.node == self.node && $0.boot == self.boot }
         // The mesh took this node for dead and released their memory, which they still hold.
@@ -47,9 +49,8 @@ final class Supervisor: Sendable {
 
         var (starts, reports): ([LocalReplica], [Ledger.Change]) = ([], [])
         for entry in entries {
-            let sharesDevices = ledger.replicas.contains { $0.id != entry.id && $0.sharesDevice(with: entry) }
             if let replica = self[entry.id] {
-                replica.sharesDevices = sharesDevices
+                replica.neighbors.update(for: entry, in: ledger, deployment: deployment)
                 if entry.isStopping {
                     replica.stop()
                 } else if occupied.isDisjoint(with: entry.devices) {
@@ -59,19 +60,23 @@ final class Supervisor: Sendable {
                     reports.append(.need(id: entry.id, need: need))
                 }
                 switch replica.phase {
-                case .ready where entry.isStarting: reports.append(.ready(id: entry.id))
+                case .ready where entry.isStarting:
+                    if mayRaise, let fit = replica.fit, let taken = fit.takenBytes, fit.exceeds(entry.bytes) {
+                        reports.append(.raise(id: entry.id, cards: replica.cards, bytes: taken))
+                    }
+                    reports.append(.ready(id: entry.id))
                 case .ended(let failure): reports.append(.release(id: entry.id, failure: failure))
                 case .starting, .ready: break
                 }
             } else if entry.isStopping {
                 reports.append(.release(id: entry.id, failure: nil))
             } else if occupied.isDisjoint(with: entry.devices),
-                let deployment = entry.isKept == true
+                let defined = entry.isKept == true
                     ? ledger.earlier(of: entry).flatMap({ Deployment($0) }) : deployment(entry.key),
-                deployment.revision == entry.revision
+                defined.revision == entry.revision
             {
-                let replica = LocalReplica(entry, of: deployment, onNeed: self.onNeed)
-                replica.sharesDevices = sharesDevices
+                let replica = LocalReplica(entry, of: defined, onNeed: self.onNeed)
+                replica.neighbors.update(for: entry, in: ledger, deployment: deployment)
                 self.state.withLock { state in
                     guard !state.isClosed else { return }
                     state.replicas[entry.id] = replica

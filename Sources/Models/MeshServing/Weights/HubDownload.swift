@@ -8,6 +8,8 @@ internal import NIOHTTP1
 struct HubDownload {
     /// Broken transfers in a row that got no further.
     private static let stallsMax = 3
+    /// The hub's CDN refuses a request for all of a very large file.
+    private static let rangeBytesMax = 1 << 30
 
     let file: ModelSource.HubFile
     let commit: String?
@@ -53,7 +55,7 @@ struct HubDownload {
         var stalls = 0
         while part.size != size {
             do {
-                return try await self.transfer(into: part, size: size, progress: progress)
+                guard try await self.transfer(into: part, size: size, progress: progress) else { return }
             } catch  where !(error is ReplicaFailure) && !Task.isCancelled {
                 stalls = part.size > furthest ? 0 : stalls + 1
                 furthest = max(furthest, part.size)
@@ -62,14 +64,18 @@ struct HubDownload {
         }
     }
 
-    /// Appends the rest of the file to the part that is there.
-    private func transfer(into part: PartialFile, size: Int?, progress: (String) -> Void) async throws {
-        let response = try await self.hub.request(.GET, self.file, at: self.commit, from: part.size).response
+    /// Appends the next range of the file to the part that is there, and returns whether another one follows.
+    private func transfer(into part: PartialFile, size: Int?, progress: (String) -> Void) async throws -> Bool {
+        let end = min(part.size + Self.rangeBytesMax, size ?? 0)
+        let isLarge = size ?? 0 > Self.rangeBytesMax
+        let range = isLarge ? "bytes=\(part.size)-\(end - 1)" : part.size > 0 ? "bytes=\(part.size)-" : nil
+        let response = try await self.hub.request(.GET, self.file, at: self.commit, range: range).response
         if response.status.code != 206 { try part.restart() }
         for try await buffer in response.body {
             try await part.append(Array(buffer: buffer))
             guard part.size <= size ?? .max else { throw ReplicaFailure("the server sent more than it announced") }
             progress("downloading " + Human.bytes(part.size, of: size))
         }
+        return response.status.code == 206 && part.size >= end && part.size < size ?? 0
     }
 }
