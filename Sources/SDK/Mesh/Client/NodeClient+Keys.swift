@@ -26,7 +26,7 @@ extension NodeClient {
     ) async throws -> NodeAPI.Answer {
         try await self.window.holding(
             request.path, bodyBytes: request.body?.count ?? 0,
-            isOverHTTP: (self.failover.current.carrier as? NodeLink)?.isRefused == true,
+            isOverHTTP: (self.failover.current.carrier as? NodeLink)?.isRefused() == true,
             timeout: timeout ?? Self.retryTime
         ) { waited in
             try await self.sendWithRoom(

@@ -10,6 +10,7 @@ final class NodeLink: RequestCarrier {
     }
 
     private static let refusalMemory = Duration.seconds(60)
+    private static let upgradeWait = Duration.seconds(1)
 
     private let address: NodeAddress
     private let state = Mutex(State.idle)
@@ -18,7 +19,16 @@ final class NodeLink: RequestCarrier {
 
     deinit { if case .connected(let connection) = self.state.withLock({ $0 }) { connection.close() } }
 
-    var isRefused: Bool { self.state.withLock { if case .refused = $0 { true } else { false } } }
+    /// It waits briefly for an upgrade that is under way, since a whole burst can begin before the refusal arrives.
+    func isRefused() async throws -> Bool {
+        switch self.state.withLock({ $0 }) {
+        case .idle: return false
+        case .refused: return true
+        case .connected(let connection):
+            guard case .refused = try await connection.opened(within: Self.upgradeWait) else { return false }
+            return true
+        }
+    }
 
     func open(_ request: NodeAPI.Request, timeout: Duration) async throws -> NodeResponse? {
         guard request.pieces == nil, request.body?.count ?? 0 <= RequestFrame.bodyBytesMax,
