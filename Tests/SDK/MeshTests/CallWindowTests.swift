@@ -46,4 +46,21 @@ struct CallWindowTests {
         #expect(keys.map { $0.dropFirst(33) } == [".0.1", ".1.1", ".1.2", ".2.1"])
         #expect(Set(keys.map { $0.prefix(33) }).count == 1)
     }
+
+    @Test("a jump of the clock, as in the clone of a snapshot, ends the use of all earlier slots")
+    func clone() {
+        let slots = KeySlots()
+        let (idle, open) = (slots.take(at: 1_000), slots.take(at: 1_000))
+        slots.giveBack(idle)
+        let first = slots.take(at: 1_061)
+        slots.giveBack(open)
+        let keys = [first, slots.take(at: 1_061)].map(\.key)
+        #expect(keys.map { $0.dropFirst(33) } == [".0.1", ".1.1"])
+        #expect(keys.allSatisfy { $0.prefix(33) != idle.key.prefix(33) })
+    }
+
+    @Test("a key with spaces at its ends means the same in a frame as over HTTP")
+    func spaces() {
+        #expect(["  a b ", "a", " "].map(RequestFrame.trimmed) == ["a b", "a", ""])
+    }
 }

@@ -8,7 +8,7 @@ enum RequestFrame {
     static let bodyBytesMax = 256 << 10
 
     static func encode(_ request: NodeAPI.Request, id: Int) -> [UInt8] {
-        let headers = Dictionary(request.headers) { $0 + ", " + $1 }
+        let headers = Dictionary(request.headers.map { ($0.0, Self.trimmed($0.1)) }) { $0 + ", " + $1 }
         var frame = Array(#"{"id":\#(id),"method":"\#(request.method)","path":"#.utf8)
         frame += JSON.encode(request.path) + #","headers":"#.utf8 + JSON.encode(headers)
         // Only the requests with a key have waited for room in the window.
@@ -22,6 +22,13 @@ enum RequestFrame {
 
     static func read(_ id: Int) -> [UInt8] { Array(#"{"id":\#(id),"read":1}"#.utf8) }
     static func cancel(_ id: Int) -> [UInt8] { Array(#"{"id":\#(id),"cancel":true}"#.utf8) }
+
+    /// HTTP ignores the spaces at the ends of a header's value, and a frame that has them is refused.
+    static func trimmed(_ value: String) -> String {
+        var rest = value.utf8.drop { $0 == UInt8(ascii: " ") }
+        while rest.last == UInt8(ascii: " ") { rest = rest.dropLast() }
+        return String(decoding: rest, as: UTF8.self)
+    }
 }
 
 /// One frame of a response.

@@ -15,12 +15,19 @@ final class KeySlots: Sendable {
         var client = ""
         var unused = 0..<0
         var free: [Slot] = []
+        var usedAt = 0.0
     }
+
+    private static let pauseSeconds = 60.0
 
     private let state = Mutex(State())
 
-    func take() -> Slot {
+    /// - Parameter now: the wall clock's time in seconds.
+    func take(at now: Double = Date.now.timeIntervalSince1970) -> Slot {
         self.state.withLock { state in
+            // The clones of a virtual machine's snapshot begin with a jump of the clock, and must not share their keys.
+            if abs(now - state.usedAt) > Self.pauseSeconds { state = State() }
+            state.usedAt = now
             if let slot = state.free.popLast() { return slot }
             if state.unused.isEmpty {
                 state.client = UUID().uuidString.lowercased().filter { $0 != "-" }
@@ -34,6 +41,6 @@ final class KeySlots: Sendable {
     func giveBack(_ slot: Slot) {
         var next = slot
         next.number += 1
-        self.state.withLock { $0.free.append(next) }
+        self.state.withLock { if $0.client == next.client { $0.free.append(next) } }
     }
 }
