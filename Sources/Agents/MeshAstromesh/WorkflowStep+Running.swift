@@ -51,7 +51,7 @@ extension WorkflowStep {
                     try await self.perform(given: state, as: tried, in: run, callTool: callTool)
                 }
             }
-            _ = try Self.sizeCheck.value(["input": outcome.output])
+            _ = try Self.sizeCheck.value(.init(["input": outcome.output]))
             return outcome
         }
         switch result {
@@ -63,7 +63,7 @@ extension WorkflowStep {
     }
 
     /// An agent's output in the shape that Astromesh's templates expect.
-    static func answer(_ output: JSONValue) throws -> JSONValue { try self.answerShape.value(["input": output]) }
+    static func answer(_ output: JSONValue) throws -> JSONValue { try self.answerShape.value(.init(["input": output])) }
 
     private static let answerShape = FlowExpression(
         constant: "{answer: input if input is string else input | tojson, data: none if input is string else input}")
@@ -144,7 +144,7 @@ extension WorkflowStep.AgentCall {
 
 extension WorkflowStep.Approval {
     /// The question's schema carries what the workflow routes show of the step. An expired question is a rejection.
-    fileprivate func decision(on step: String, _ scope: [String: JSONValue], in run: RunContext) async throws
+    fileprivate func decision(on step: String, _ scope: FlowExpression.Scope, in run: RunContext) async throws
         -> JSONValue
     {
         func json(_ text: String?) -> JSONValue { text.map(JSONValue.string) ?? .null }

@@ -9,6 +9,8 @@ package protocol NodeRun: Sendable {
     var user: String? { get }
     var isChild: Bool { get }
     var isTrial: Bool { get }
+    /// Its flow sorts the mappings that a template writes, since it has begun before the version gate.
+    var sortsMappings: Bool { get }
     /// Those of the run's input, and those of the earlier messages that the caller has supplied, without their bytes.
     var inputFiles: [ChatFile] { get }
     var earlierFiles: [ChatFile] { get }

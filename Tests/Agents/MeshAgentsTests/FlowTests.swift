@@ -8,6 +8,7 @@ import Testing
 @testable import MeshAstromesh
 @testable import MeshEngine
 @testable import MeshJournal
+@testable import MeshRunActors
 @testable import MeshServices
 @testable import MeshStore
 
@@ -88,6 +89,24 @@ import Testing
         try await TestMesh.with(Self.agents(calls) + [Agent(Self.spec("flow: \(flow)"))]) { service, _ in
             #expect(try await service.finish("flow", 1).error?.code == "broken")
             try await eventually { calls.all.sorted() == ["1", "2"] }
+        }
+    }
+
+    @Test(
+        "a run from before the version gate sorts a written mapping, and so does its retry", arguments: [true, false])
+    func writtenOrder(isOld: Bool) async throws {
+        let calls = Recorder<String>()
+        let faults = Faults(
+            tamper: { command, _ in
+                guard isOld, case .start(var request) = command, request.fork == nil else { return }
+                request.tags?.keepsOrder = nil
+                command = .start(request)
+            }, at: { _ in nil })
+        let spec = try Self.spec("flow: [{map: '{% for key in {1: 0, 0: 0} %}{{ key }}{% endfor %}'}, note, bad]")
+        try await TestMesh.with(Self.agents(calls) + [Agent(spec)], faults: faults) { service, _ in
+            let retry = try await service.retries.retry(service.finish("flow").id, RetryRequest())
+            #expect(try await service.end(of: retry.id).view.error?.code == "broken")
+            #expect(calls.all == [isOld ? "01" : "10"])
         }
     }
 

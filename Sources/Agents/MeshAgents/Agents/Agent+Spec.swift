@@ -47,6 +47,7 @@ extension Agent {
         }
         self.model = model
         self.needs = spec.needs
+        self.hasFlow = spec.chain != nil
         self.flowControl = spec.flowControl
         self.retention = spec.retention
         self.needsSandbox = spec.tools.contains(where: \.needsSandbox)

@@ -133,6 +133,7 @@ extension Agent {
         self.undoesOnFailure = spec.undoesOnFailure
         self.flowControl = spec.flowControl
         self.callees = spec.callees
+        self.hasFlow = true
         self.retention = spec.retention
     }
 }

@@ -27,8 +27,8 @@ public struct Template: Sendable {
         self.nodes = [.output(TemplateExpression(.call(.toJSON, value, [nil])))]
     }
 
-    public func render(_ variables: [String: JSONValue]) throws(AgentError) -> String {
-        var renderer = TemplateRenderer(variables: variables)
+    public func render(_ variables: [String: JSONValue], sortsMappings: Bool = false) throws(AgentError) -> String {
+        var renderer = TemplateRenderer(variables: variables, sortsMappings: sortsMappings)
         try renderer.render(self.nodes)
         return renderer.output
     }

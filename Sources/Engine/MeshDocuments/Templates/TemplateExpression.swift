@@ -29,8 +29,9 @@ public struct TemplateExpression: Sendable {
     }
 
     /// Nil if the value is undefined.
-    public func evaluate(_ variables: [String: JSONValue]) throws(AgentError) -> JSONValue? {
-        var renderer = TemplateRenderer(variables: variables)
+    public func evaluate(_ variables: [String: JSONValue], sortsMappings: Bool = false) throws(AgentError) -> JSONValue?
+    {
+        var renderer = TemplateRenderer(variables: variables, sortsMappings: sortsMappings)
         let value = try renderer.value(of: self)
         return value.isUndefined ? nil : try value.exported()
     }
@@ -53,8 +54,8 @@ public struct TemplateExpression: Sendable {
     }
 
     /// Whether the value counts as true in a condition.
-    public func holds(for variables: [String: JSONValue]) throws(AgentError) -> Bool {
-        var renderer = TemplateRenderer(variables: variables)
+    public func holds(for variables: [String: JSONValue], sortsMappings: Bool = false) throws(AgentError) -> Bool {
+        var renderer = TemplateRenderer(variables: variables, sortsMappings: sortsMappings)
         return try renderer.value(of: self).isTruthy
     }
 

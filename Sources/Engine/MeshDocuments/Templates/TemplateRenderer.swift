@@ -7,6 +7,8 @@ struct TemplateRenderer {
     private static let depthMax = 128
 
     private let given: [String: JSONValue]
+    /// A written mapping is ordered by its keys. The steps of stored runs depend on that.
+    private let sortsMappings: Bool
     /// The variables that the template has set.
     private var variables: [String: TemplateValue] = [:]
     private var stepsLeft = 2_000_000
@@ -16,7 +18,9 @@ struct TemplateRenderer {
     /// See `StrictEvaluation`.
     var isStrict = false
 
-    init(variables: [String: JSONValue]) { self.given = variables }
+    init(variables: [String: JSONValue], sortsMappings: Bool = false) {
+        (self.given, self.sortsMappings) = (variables, sortsMappings)
+    }
 
     static func requireSize(_ bytes: Int) throws(AgentError) {
         if bytes > self.bytesMax { throw .template("its text exceeds \(self.bytesMax >> 20) MiB") }
@@ -109,6 +113,9 @@ struct TemplateRenderer {
                     positions[key.identity] = members.count
                     members.append((key, value))
                 }
+            }
+            if self.sortsMappings {
+                members.sort { $0.key.rendered.utf8.lexicographicallyPrecedes($1.key.rendered.utf8) }
             }
             return try self.charged(.mapping(members))
         case .member(let base, let key):

@@ -90,6 +90,7 @@ package struct Permissions: CallerService {
         tags.namespace = self.caller.namespace ?? agent.contract.namespace
         tags.reach = definition?.team ?? self.caller.namespace
         if agent.isGuarded { tags.isGuarded = true }
+        if agent.hasFlow, self.service.namespaces.mesh.supports(.currentFormats) { tags.keepsOrder = true }
         if self.caller.browser != nil {
             tags.uninvited = UninvitedNames(in: start.input, beside: agent.declaredSchema)
         }
@@ -230,6 +231,7 @@ extension RunRequest {
         tags.isGuarded = self.tags?.isGuarded
         tags.base = self.tags?.base
         tags.acceptsPartial = self.tags?.acceptsPartial
+        tags.keepsOrder = self.tags?.keepsOrder
         self.tags = tags == RunTags() ? nil : tags
     }
 }

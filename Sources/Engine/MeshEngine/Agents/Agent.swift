@@ -27,6 +27,8 @@ public struct Agent: Sendable {
     package var needs: [String] = []
     /// The agents that a flow calls. Its runs execute beside their workers.
     package var callees: [String] = []
+    /// It is a flow or a workflow, or has a chain.
+    package var hasFlow = false
     /// Only if workers execute it.
     var deployment: Deployment?
     package var undoesOnFailure = false

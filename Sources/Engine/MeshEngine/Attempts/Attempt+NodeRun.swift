@@ -12,6 +12,7 @@ extension Attempt: NodeRun {
     package var isStartedByActor: Bool { self.record.tags?.actor != nil }
     package var user: String? { self.record.tags?.user }
     package var isTrial: Bool { self.record.isTrial }
+    package var sortsMappings: Bool { self.record.tags?.keepsOrder != true }
 
     /// The agent that a case evaluates takes the case's run for its caller.
     private var isEvaluated: Bool { self.record.tags?.evaluation?.run.map { $0 == self.record.parent?.run } ?? false }

@@ -235,6 +235,7 @@ package struct Retries: CallerService {
             .files(record.attachments)
         request.workspace = record.workspace
         request.keepBase(of: record)
+        request.keepOrder(of: record)
         if copy.parent == nil {
             request.tags?.failsFast = nil
         } else if copy.call == nil {

@@ -115,6 +115,7 @@ struct ChildUndo {
         if let release = owner.release { try await owner.settings.releases?.manifest(of: release) }
         var request = try owner.request(for: start, checksInput: false)
         request.inherit(record.tags)
+        request.keepOrder(of: record)
         // This run holds the session and the limits for the runs that it continues.
         let (isEarlier, gates) = (key == Self.key(ofEarlierRun: child), request.gates)
         if isEarlier { request.gates = [] }

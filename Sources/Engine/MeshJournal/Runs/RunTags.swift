@@ -44,6 +44,8 @@ package struct RunTags: Codable, Equatable, Sendable {
     package var acceptsPartial: Bool?
     /// `RunStart.isUnstored`.
     package var isUnstored: Bool?
+    /// The templates of its flow keep the order of a written mapping. Children do not inherit this.
+    package var keepsOrder: Bool?
 
     package init(
         labels: [String: String]? = nil, priority: Int? = nil, user: String? = nil, userTokensPerDay: Int? = nil,
@@ -75,7 +77,7 @@ package struct RunTags: Codable, Equatable, Sendable {
         case labels, priority, user, userTokensPerDay, payer, firstPayer, namespace, reach, evaluation, failsFast,
             isSuspect,
             isGuarded, guardedBy, uninvited, callers
-        case base, starter, actor, acceptsPartial, isUnstored
+        case base, starter, actor, acceptsPartial, isUnstored, keepsOrder
     }
 
     /// Nil if the call has none.
@@ -124,6 +126,12 @@ extension RunRequest {
     package mutating func failFast() {
         self.tags = self.tags ?? RunTags()
         self.tags?.failsFast = true
+    }
+
+    /// A retry or an undo must compute the same inputs as the run whose steps it keeps.
+    package mutating func keepOrder(of record: RunRecord) {
+        if record.tags?.keepsOrder == true { self.tags = self.tags ?? RunTags() }
+        self.tags?.keepsOrder = record.tags?.keepsOrder
     }
 
     package mutating func limitRetentionIfUnstored() {

@@ -8,6 +8,17 @@ public struct FlowExpression: Sendable {
         case template(Template)
     }
 
+    /// What it is evaluated with.
+    package struct Scope: Sendable {
+        let variables: [String: JSONValue]
+        /// See `NodeRun.sortsMappings`.
+        let sortsMappings: Bool
+
+        package init(_ variables: [String: JSONValue], sortsMappings: Bool = false) {
+            (self.variables, self.sortsMappings) = (variables, sortsMappings)
+        }
+    }
+
     /// The text that it was parsed from.
     public let source: String
     private let form: Form
@@ -39,18 +50,22 @@ public struct FlowExpression: Sendable {
             ? "{{ '' }}" + self.source : self.source
     }
 
-    package func value(_ variables: [String: JSONValue]) throws(AgentError) -> JSONValue {
+    package func value(_ scope: Scope) throws(AgentError) -> JSONValue {
         do throws(AgentError) {
             switch self.form {
-            case .expression(let expression): return try expression.evaluate(variables) ?? .null
-            case .template(let template): return .string(try template.render(variables))
+            case .expression(let expression):
+                return try expression.evaluate(scope.variables, sortsMappings: scope.sortsMappings) ?? .null
+            case .template(let template):
+                return .string(try template.render(scope.variables, sortsMappings: scope.sortsMappings))
             }
         } catch { throw self.quoted(in: error) }
     }
 
-    package func holds(_ variables: [String: JSONValue]) throws(AgentError) -> Bool {
-        guard case .expression(let expression) = self.form else { return try self.value(variables).isYes }
-        do { return try expression.holds(for: variables) } catch { throw self.quoted(in: error) }
+    package func holds(_ scope: Scope) throws(AgentError) -> Bool {
+        guard case .expression(let expression) = self.form else { return try self.value(scope).isYes }
+        do { return try expression.holds(for: scope.variables, sortsMappings: scope.sortsMappings) } catch {
+            throw self.quoted(in: error)
+        }
     }
 
     private func quoted(in error: AgentError) -> AgentError {

@@ -303,11 +303,12 @@ public struct FlowInterpreter: Sendable {
 
 extension RunContext {
     /// What an expression sees. As in a prompt, the members of an input object cannot replace the built-in names.
-    package func scope(of input: JSONValue) -> [String: JSONValue] {
-        (input.object?.dictionary ?? [:]).merging([
+    package func scope(of input: JSONValue) -> FlowExpression.Scope {
+        let builtIn: [String: JSONValue] = [
             "input": input, "flow_input": self.input, "context": .object(self.variables),
-        ]) {
-            $1
-        }
+        ]
+        return FlowExpression.Scope(
+            (input.object?.dictionary ?? [:]).merging(builtIn) { $1 },
+            sortsMappings: self.host.node?.sortsMappings == true)
     }
 }
