@@ -77,6 +77,24 @@ class Projects(ProjectCase):
         stored = [file for file in self.node.data.rglob("*") if file.is_file() and "env" not in file.parts]
         self.assertEqual([file for file in stored if b"opal-7731-quartz" in file.read_bytes()], [])
 
+    def test_status_names_a_chain_that_a_rollback_has_made_too_deep(self):
+        model = self.model(["done"])
+
+        def top(depth):
+            return {"top.yaml": self.definition("top", model, chain={"on_complete": [{"agent": "middle"}], **depth})}
+
+        self.agent(model, "middle")
+        self.deploy(top({"max_depth": 1}))
+        self.deploy(top({}))
+        self.agent(model, "middle", chain={"on_complete": [{"agent": self.agent(model, "leaf")}]})
+        self.assertNotIn("max_depth", str(self.node.status()["node"]["warnings"]))
+        self.succeed(self.node.command("rollback", "shop"))
+        warning = "the chain top -> middle -> leaf is deeper than its max_depth of 1"
+        self.assertIn(warning, str(self.node.status()["node"]["warnings"]))
+        # A failed link does not fail the run, so a stop would drop its effects unnoticed.
+        self.ask("top")
+        self.assertEqual(len(model.requests), 3)
+
     def test_a_rollback_names_the_variables_that_it_changes(self):
         flags = "--env-file", self.project / ".env"
         self.deploy({"shop.py": shop("a"), ".env": "SIZE=7\nPASSWORD=opal-7731\nGONE=1", **ONE_REPLICA}, *flags)
