@@ -50,6 +50,7 @@ public struct HTTPGateway: Sendable {
         /// Per listener. A waiting call or a stream takes one connection.
         public var connectionsMax = 10_000
         /// Accepted beyond `connectionsMax`, for one request each: a health check is answered, any other gets 503.
+        /// Workers may keep half of them.
         public var spareConnections = 256
         /// A spare connection is closed after this time.
         public var spareConnectionTimeout = Duration.seconds(2)

@@ -181,8 +181,9 @@ struct NodeService: NodeControl {
     func warnings(about actors: [StuckActors]) -> [Warning] {
         actors.map { group in
             var group = group
-            group.sentence = self.actorWorkers.absence(ofWorkersFor: group.definition) ?? group.sentence
-            return group.warning(isDetailed: self.quotesPrograms)
+            let absence = self.actorWorkers.absence(ofWorkersFor: group.definition)
+            group.sentence = absence ?? group.sentence
+            return group.warning(isDetailed: self.quotesPrograms, lacksWorkers: absence != nil)
         }
     }
 

@@ -72,7 +72,8 @@ struct RequestLimits: RouterMiddleware {
         guard exchange.path.utf8.count + (request.uri.query?.utf8.count ?? 0) <= self.limits.targetBytesMax else {
             throw MeshError(.invalidArgument, "the target has more than \(self.limits.targetBytesMax) bytes")
         }
-        guard exchange.isHealthCheck || exchange.connection?.takeSlot() ?? true else {
+        let isWorker = exchange.path == "/v1/workers/connect"
+        guard exchange.isHealthCheck || exchange.connection?.takeSlot(isWorker: isWorker) ?? true else {
             throw MeshError(
                 .unavailable, "this listener is at its limit of \(self.limits.connectionsMax) connections",
                 hint: "retry later, ask another node, or raise the node's --max-connections and its open file limit",

@@ -15,7 +15,7 @@ struct BoundServer: Sendable {
         group: any EventLoopGroup, logger: Logger, onBound: @escaping @Sendable (HTTPGateway.Address) -> Void
     ) {
         self.address = listener.address
-        self.connections = Connections(slots: limits.connectionsMax)
+        self.connections = Connections(slots: limits.connectionsMax, reserved: limits.spareConnections / 2)
         // The server tells of starts and of its own cancellation in its own words; the daemon has better lines.
         var quiet = logger
         quiet.logLevel = .critical

@@ -6,7 +6,7 @@ final class Connection: Sendable {
     private struct State {
         var task: Task<Void, Never>?
         var isUsed = false
-        var hasSlot = false
+        var slot: Connections.Slot?
         var isClosed = false
         var cancelsOnHangUp = false
         var takeover: (@Sendable () async -> Void)?
@@ -29,7 +29,9 @@ final class Connection: Sendable {
     }
 
     var isClosed: Bool { self.state.withLock { $0.isClosed } }
-    var hasSlot: Bool { self.state.withLock { $0.hasSlot } }
+    /// A reserved slot serves one request, so that no other client can keep it.
+    var mayBeReused: Bool { self.state.withLock { $0.slot == .common } }
+    var hasSlot: Bool { self.state.withLock { $0.slot != nil } }
 
     /// Whether the work in progress is cancelled if the connection is closed, now or later.
     var cancelsOnHangUp: Bool {
@@ -60,17 +62,17 @@ final class Connection: Sendable {
     func beginRequest() -> Bool { !self.state.withLock { exchange(&$0.isUsed, with: true) } }
 
     /// Takes a slot unless the connection has one. Returns false if the listener is at its limit.
-    func takeSlot() -> Bool {
+    func takeSlot(isWorker: Bool = false) -> Bool {
         self.state.withLock { state in
-            if !state.hasSlot { state.hasSlot = self.listener.takeSlot() }
-            return state.hasSlot
+            state.slot = state.slot ?? self.listener.takeSlot(isWorker: isWorker)
+            return state.slot != nil
         }
     }
 
     /// Runs `serve`, and cancels it when the connection is closed while `cancelsOnHangUp` is set.
     func run(_ serve: @escaping @Sendable () async -> Void) async {
         self.listener.add(self.channel)
-        defer { self.listener.remove(self.channel, freeingSlot: self.hasSlot) }
+        defer { self.listener.remove(self.channel, freeing: self.state.withLock { $0.slot }) }
         let task = Task { await serve() }
         self.update { $0.task = task }
         await withTaskCancellationHandler {
@@ -91,12 +93,18 @@ final class Connection: Sendable {
 
 /// The open connections of one listener, of which a limited number hold a slot.
 final class Connections: Sendable {
+    enum Slot: Sendable {
+        case common
+        /// Only a worker gets one, since the calls that hold all others may be waiting for it.
+        case reserved
+    }
+
     private let open = Mutex<[ObjectIdentifier: any Channel]>([:])
-    private let freeSlots: Mutex<Int>
+    private let freeSlots: Mutex<[Slot: Int]>
 
-    init(slots: Int) { self.freeSlots = Mutex(slots) }
+    init(slots: Int, reserved: Int) { self.freeSlots = Mutex([.common: slots, .reserved: reserved]) }
 
-    var isFull: Bool { self.freeSlots.withLock { $0 == 0 } }
+    var isFull: Bool { self.freeSlots.withLock { $0[.common] == 0 } }
 
     func closeAll() {
         for channel in self.open.withLock({ Array($0.values) }) { channel.close(promise: nil) }
@@ -104,16 +112,17 @@ final class Connections: Sendable {
 
     fileprivate func add(_ channel: any Channel) { self.open.withLock { $0[ObjectIdentifier(channel)] = channel } }
 
-    fileprivate func remove(_ channel: any Channel, freeingSlot: Bool) {
+    fileprivate func remove(_ channel: any Channel, freeing slot: Slot?) {
         self.open.withLock { $0[ObjectIdentifier(channel)] = nil }
-        if freeingSlot { self.freeSlots.withLock { $0 += 1 } }
+        if let slot { self.freeSlots.withLock { $0[slot, default: 0] += 1 } }
     }
 
-    fileprivate func takeSlot() -> Bool {
+    fileprivate func takeSlot(isWorker: Bool) -> Slot? {
         self.freeSlots.withLock { free in
-            guard free > 0 else { return false }
-            free -= 1
-            return true
+            let slot: Slot = isWorker && free[.common] == 0 ? .reserved : .common
+            guard free[slot, default: 0] > 0 else { return nil }
+            free[slot, default: 0] -= 1
+            return slot
         }
     }
 }

@@ -42,7 +42,7 @@ struct RequestService: Sendable {
         }
         var response = request.method == .head ? answer.createHeadResponse() : answer
         response.headers[.date] = httpDate(secondsSince1970: Int(Date.now.timeIntervalSince1970))
-        let isLast = !exchange.body.isFinished || !connection.hasSlot
+        let isLast = !exchange.body.isFinished || !connection.mayBeReused
         if isLast { response.headers[.connection] = "close" }
         connection.cancelsOnHangUp = true
         try await self.write(response, writer, connection.channel)

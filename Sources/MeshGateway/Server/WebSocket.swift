@@ -103,6 +103,11 @@ struct WebSocket: WorkerSocket {
         return messages
     }
 
+    func ping(then done: @escaping @Sendable () -> Void) -> Bool {
+        self.handler.eventLoop.execute { self.handler.value.ping(then: done) }
+        return true
+    }
+
     func receive(dispatching dispatch: @escaping @Sendable ([UInt8]) -> [UInt8]) async throws -> [[UInt8]] {
         self.traffic.reader.withLock { $0.dispatch = dispatch }
         return try await self.receive()
@@ -171,6 +176,10 @@ private final class WebSocketHandler: ChannelDuplexHandler {
     private var isReadHeld = false
     private var isFlushDue = false
     private var timer: Scheduled<Void>?
+    /// The payload of the pings. A new one tells their answers from those of earlier pings.
+    private var pingData = ByteBuffer()
+    private var pingCount = 0
+    private var onPong: (@Sendable () -> Void)?
 
     init(inbox: MessageQueue, traffic: WebSocket.Traffic, loop: any EventLoop) {
         self.traffic = traffic
@@ -198,6 +207,7 @@ private final class WebSocketHandler: ChannelDuplexHandler {
         switch frame.opcode {
         case .text, .binary: self.deliver(Array(buffer: frame.unmaskedData))
         case .ping: if context.channel.isWritable { _ = self.write(.pong, frame.unmaskedData) }
+        case .pong: if frame.unmaskedData == self.pingData { self.onPong.take()?() }
         case .connectionClose: self.close()
         default: break
         }
@@ -254,9 +264,15 @@ private final class WebSocketHandler: ChannelDuplexHandler {
         self.context?.close(promise: nil)
     }
 
+    func ping(then done: @escaping @Sendable () -> Void) {
+        self.pingCount += 1
+        (self.pingData, self.onPong) = (ByteBuffer(string: String(self.pingCount)), done)
+        _ = self.write(.ping, self.pingData)
+    }
+
     private func schedulePing(_ context: ChannelHandlerContext) {
         self.timer = context.eventLoop.assumeIsolated().scheduleTask(in: Self.pingPeriod) {
-            if context.channel.isWritable { _ = self.write(.ping, ByteBuffer()) }
+            if context.channel.isWritable { _ = self.write(.ping, self.pingData) }
             if !self.isReadHeld {
                 self.traffic.pulse.withLock { pulse in
                     pulse.unanswered += 1

@@ -43,6 +43,7 @@ private final class Room: TurnHost {
     }
 
     func started() { self.note(.started) }
+    func waits(because reason: String?) {}
     func gone() { self.note(.gone) }
     func ended(_ error: HandlerStartError?) { self.note(.ended) }
 

@@ -100,7 +100,7 @@ extension ClusterSimulation {
             self.answer(later, to: route, process, from: host)
         case .drain, .drainIfIdle: self.drained(group, process)
         case .delivered, .turn, .renewed, .missing, .disowned, .hostGone, .placed, .kindsChanged, .resume, .restart,
-            .watch, .evict:
+            .watch, .evict, .waiting, .unserved, .workersChanged:
             break
         }
     }

@@ -16,6 +16,10 @@ for line in sys.stdin:
 """
 CALL = b"POST /v1/call/slow/a HTTP/1.1\r\nHost: x\r\nMeshnode-Deadline-Ms: 600000\r\nContent-Length: 1\r\n\r\n1"
 STREAM = b"GET /v1/events HTTP/1.1\r\nHost: x\r\n\r\n"
+WORKER = (
+    b"GET /v1/workers/connect HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
+    b"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n"
+)
 
 
 class Connections(MeshCase):
@@ -65,7 +69,7 @@ class Connections(MeshCase):
         (self.mesh.workdir / "release").touch()
         self.assertEqual({self.status_line(call) for call in calls}, {b"HTTP/1.1 200 OK"})
 
-    def test_at_the_limit_only_health_checks_answer_until_a_caller_hangs_up(self):
+    def test_at_the_limit_only_health_checks_and_workers_get_in_until_a_caller_hangs_up(self):
         node = self.start("--max-connections", "4")
         streams = []
 
@@ -81,6 +85,7 @@ class Connections(MeshCase):
         refused = node.request("GET", "/v1/status")
         self.assertEqual((refused.status, refused.headers["Retry-After"]), (503, "1"))
         self.assertIn("--max-connections", refused.json["error"]["hint"])
+        self.assertEqual(self.status_line(self.connect(node, WORKER)), b"HTTP/1.1 101 Switching Protocols")
         self.assert_healthy(node)
         streams.pop().close()
         node.wait_until("the slot is free", lambda: node.request("GET", "/v1/status").status == 200)

@@ -6,6 +6,12 @@ public import MeshPlacement
 public protocol TurnRunners: Sendable {
     /// The member that should host a new activation. Nil leaves the choice to the leader's node.
     func preferredHost(for definition: ActorDefinition) -> NodeID?
+    /// `wake` is called whenever an actor that found no worker may find one. It replaces an earlier one.
+    func observeWorkers(_ wake: @escaping @Sendable () -> Void)
+    /// Whether any member has a worker for these actors. A worker that is draining can only finish a turn.
+    func isServed(_ definition: ActorDefinition, mayBeInTurn: Bool) -> Bool
+    /// The actor's leader waits for a `wake`.
+    func noteUnserved(_ path: ActorPath, of definition: ActorDefinition)
     /// The runner does nothing before its first `advance`.
     func runner(for path: ActorPath, definition: ActorDefinition, host: any TurnHost) throws(HandlerStartError)
         -> any TurnRunner
@@ -33,6 +39,8 @@ public protocol TurnHost: Sendable {
     /// Reports the oldest turn, and takes the changes out of `state`. If the host refuses them, it ends the runner.
     func finished(
         _ order: TurnOrder, _ outcome: Result<TurnAnswer, TurnFailure>, state: inout ActorState, after time: Duration)
+    /// The oldest turn waits for room in its worker. Nil says that the wait is over.
+    func waits(because reason: String?)
     /// The runner begins no further turn.
     func gone()
     /// The last call. It has an error if the runner could not start.

@@ -20,6 +20,8 @@ public enum HostFrame: Hashable, Sendable {
     case placed(ActivationID, ActorPath, PartitionRequest.Placed)
     case report(TurnReport)
     case renewed(ActivationID)
+    /// See `PartitionRequest.waiting`. A node of 0.7.0 cannot read it.
+    case waiting(ActivationID, reason: String)
     case missing(ActivationID, order: UInt64)
     case disowned(ActivationID)
 
@@ -144,6 +146,10 @@ extension HostFrame {
         case .disowned(let id):
             writer.write(11 as UInt8)
             writer.write(id)
+        case .waiting(let id, let reason):
+            writer.write(12 as UInt8)
+            writer.write(id)
+            writer.write(text: clipped(reason, toBytes: Self.reasonBytesMax))
         }
         return writer.bytes
     }
@@ -261,6 +267,7 @@ extension WireReader {
         case 9: return .renewed(try self.activationID())
         case 10: return .missing(try self.activationID(), order: try self.read())
         case 11: return .disowned(try self.activationID())
+        case 12: return .waiting(try self.activationID(), reason: try self.text(limit: HostFrame.reasonBytesMax))
         default: throw WireError(.unknownKind, at: start)
         }
     }

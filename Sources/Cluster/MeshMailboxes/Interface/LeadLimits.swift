@@ -74,6 +74,10 @@ public struct LeadLimits: Sendable {
     public var leaderPause = Duration.milliseconds(50)
     /// Between attempts to find a host or to read what could not be read.
     public var placementPause = Duration.seconds(1)
+    /// An actor that no worker serves is woken when the workers change, so it asks by itself only this often.
+    public var unservedPause = Duration.seconds(300)
+    /// So is one whose message no worker can take. It pauses longer after so many tries.
+    public var postponed = (quickTries: 15, pause: Duration.seconds(30))
     /// Nobody has named a host: ask again.
     public var placementTimeout = Duration.seconds(5)
     /// How often a host on another node is asked for its turn, and for how long it may say nothing.

@@ -10,6 +10,8 @@ public enum PartitionRequest: Sendable {
     case turn(TurnReport)
     /// It works on a long turn, and lives.
     case renewed(ActivationID)
+    /// Its turn waits for room in a worker. An empty reason says that the wait is over.
+    indirect case waiting(ActivationID, reason: String)
     /// It has the activation and never got this order: it was lost on the way.
     case missing(ActivationID, order: UInt64)
     /// It does not have the activation that it was ordered to run.
@@ -18,6 +20,9 @@ public enum PartitionRequest: Sendable {
     case hostGone(Host)
     /// Where an activation may run; nobody, and what was missing.
     indirect case placed(ActivationID, Placed)
+    /// The answer to a `PlacementQuery` if no worker serves the actor. `workersChanged` follows when one does.
+    case unserved(ActivationID)
+    case workersChanged
     /// Definitions changed, or members that activations may be placed on.
     case kindsChanged
     /// Messages from another partition's outbox, with a query whether actors here can accept more.

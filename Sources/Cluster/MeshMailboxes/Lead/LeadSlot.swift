@@ -177,6 +177,17 @@ final class LeadSlot {
     var obstacle: String?
     /// The obstacle is that it could not be started.
     var isUnstartable = false
+    /// Its pause ends when the workers change.
+    var isParked = false
+    /// How often in a row no worker could take its message.
+    var postponements = 0
+    /// Why its turn waits for room in its worker. The lead's capacity does not count that turn.
+    var backlog: String?
+    /// Since when the receivers of its messages have kept it from a turn.
+    var heldSince: Instant?
+    var overrun = Overrun()
+    /// For the end of its oldest turn.
+    @Indirect var timerLookup: TimerLookup?
     /// Where it ran last and what ended that, and how it came from host to host, the latest last.
     var lastHost: NodeID?
     var endReason = ""

@@ -14,7 +14,7 @@ extension PartitionLead {
         guard self.capacity.beginActivation(of: path) else { return self.evictIdle(into: &effects) }
         let id = ActivationID(term: self.term, number: self.questions.number())
         slot.askedKind = slot.kind
-        slot.mustRestart = false
+        (slot.mustRestart, slot.isParked) = (false, false)
         guard slot.kind.isPlaced else {
             return self.load(path, as: id, on: self.host, over: state, in: context, into: &effects)
         }
@@ -244,6 +244,10 @@ extension PartitionLead {
     }
 
     private mutating func abandonRunning(of path: ActorPath, _ activation: Activation, into effects: inout Effects) {
+        if let slot = self.slots[path] {
+            self.endBacklog(of: slot)
+            slot.timerLookup = nil
+        }
         for running in (self.slots[path]?.running.removeAll() ?? []).reversed() {
             self.capacity.endTurn(isInline: activation.kind.isInline, waking: &self.ring)
             if !running.isStoring { self.abandon(running.source, at: path, into: &effects) }

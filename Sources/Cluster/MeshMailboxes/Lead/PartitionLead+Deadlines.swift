@@ -28,8 +28,20 @@ extension PartitionLead {
             self.refuse(arrival, self.expired(path, accepted: .no), into: &effects)
         }
         while let next = slot.tail.next(in: record) {
-            guard let message = slot.tail.body(of: next), message.envelope.message.isExpired(at: context.wall) else {
-                return next
+            guard let message = slot.tail.body(of: next) else { return next }
+            guard message.envelope.message.isExpired(at: context.wall) else {
+                guard self.isHopeless(message, at: path, slot, record, in: context) else { return next }
+                let error = MeshError(
+                    .deadlineExceeded,
+                    "\(path) cannot answer before the deadline: its calls come faster than it answers them",
+                    hint: "send less, or spread the calls over more actors and workers", accepted: .yes)
+                self.giveUp(message, of: path, error, .expired(wasTried: false))
+                continue
+            }
+            if message.envelope.isClientsCall, !slot.kind.isInline, !slot.kind.isSystem, slot.obstacle == nil,
+                slot.heldSince == nil
+            {
+                slot.overrun.noteExpiredCall(at: context.now)
             }
             if slot.kind.retry.isTransactional || slot.unburied?.offset == next, !message.envelope.isErrorHeard {
                 let error = self.expired(path, accepted: .yes)
@@ -42,6 +54,19 @@ extension PartitionLead {
             self.giveUp(message, of: path, error, .expired(wasTried: wasTried))
         }
         return nil
+    }
+
+    /// Whether a call's turn would only take the time of the messages behind it.
+    private func isHopeless(
+        _ message: MailboxTail.Waiting, at path: ActorPath, _ slot: LeadSlot, _ record: ActorRecord?,
+        in context: LeadContext
+    ) -> Bool {
+        guard slot.overrun.isActive(at: context.now), message.envelope.isClientsCall,
+            let deadline = message.envelope.message.deadline,
+            Int(clamping: record?.count ?? 0) > slot.tail.taken.count + 1,
+            record?.trial(of: message.offset)?.failures ?? 0 == 0, !self.mayHaveActed(message, at: path, slot, record)
+        else { return false }
+        return slot.overrun.givesUp(callDue: deadline, behind: slot.running.count, at: context.now, wall: context.wall)
     }
 
     /// Outside of the mesh. What inline turns do is in the log or was not done.
@@ -80,6 +105,9 @@ extension PartitionLead {
     }
 
     private func obstacle(of path: ActorPath) -> String {
-        self.slots[path]?.obstacle.map { "; it cannot run: \($0)" } ?? ""
+        guard let slot = self.slots[path] else { return "" }
+        if let obstacle = slot.obstacle { return "; it cannot run: \(obstacle)" }
+        let reason = slot.backlog ?? (slot.heldSince == nil ? nil : self.outbox.reason(forHolding: path))
+        return reason.map { "; \($0)" } ?? ""
     }
 }

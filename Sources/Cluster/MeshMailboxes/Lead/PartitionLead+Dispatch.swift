@@ -61,7 +61,11 @@ extension PartitionLead {
             if slot.pausedUntil != until { self.pause(path, until: until) }
             return self.restIfLive(path, at: context.now, into: &effects)
         }
-        if self.awaitsFailure(slot) || self.isHeldBack(path, over: state)
+        // A read sends nothing.
+        let onlyReads = next == nil && slot.arrivals.isEmpty && slot.ephemerals.isEmpty
+        let isHeldBack = !onlyReads && self.isHeldBack(path, over: state)
+        slot.heldSince = isHeldBack ? slot.heldSince ?? context.now : nil
+        if self.awaitsFailure(slot) || isHeldBack
             || self.buryIfUnburied(next, at: path, over: state, at: context.now)
         {
             return self.restIfLive(path, at: context.now, into: &effects)
@@ -246,7 +250,7 @@ extension PartitionLead {
         }
         slot.phase = .live(activation)
         slot.idleSince = nil
-        slot.pausedUntil = nil
+        (slot.pausedUntil, slot.isParked) = (nil, false)
         if slot.running.count == 1 { slot.turnBegan = context.now }
         if slot.running.allowsAnother { self.ring.add(path, class: Int(source.envelope.priority.rawValue)) }
     }

@@ -8,7 +8,9 @@ extension PartitionLead {
         over state: PartitionState, in context: LeadContext, into effects: inout Effects
     ) {
         guard let slot = self.slots[path] else { return }
-        if failure == .postponed { return self.postpone(source, at: path, error, at: context.now, into: &effects) }
+        if failure == .postponed {
+            return self.postpone(source, at: path, error, over: state, in: context, into: &effects)
+        }
         slot.failures += 1
         slot.lastError = clipped(error.message, toBytes: Failure.reasonBytesMax)
         if case .ephemeral(let arrival) = source, arrival.isRead {

@@ -15,6 +15,7 @@ extension PartitionLead {
             slot.phase = .live(activation)
         }
         slot.obstacle = nil
+        self.endBacklog(of: slot)
         if !activation.kind.isInline {
             self.hosts.step(slot.running.awaited == nil ? .reported : .renewed, of: activation.id, at: context.now)
         }
@@ -30,6 +31,7 @@ extension PartitionLead {
         while let running = slot.running.first, let end = running.end, !running.isStoring,
             let kind = slot.activation?.kind
         {
+            if self.awaitsTimerLookup(for: end, of: path, slot, over: state, into: &effects) { return }
             // The rules for faults are those of stored messages.
             if !kind.isInline, running.unstored != nil, self.isFault(end, of: running.source, at: path, over: state) {
                 return self.storeCalls(of: path, slot)
@@ -37,6 +39,11 @@ extension PartitionLead {
             slot.running.removeFirst()
             self.capacity.endTurn(isInline: kind.isInline, waking: &self.ring)
             let isValid = self.take(end, of: running, at: path, over: state, in: context, into: &effects)
+            slot.timerLookup = nil
+            if isValid {
+                slot.postponements = 0
+                slot.overrun.noteTurn(taking: context.now - slot.turnBegan)
+            }
             guard kind.methods != nil else { continue }
             let isQuick = isValid && running.isMethod && context.now - slot.turnBegan < self.limits.quickTurn
             slot.running.resize(afterQuickTurn: isQuick, upTo: self.limits.windowMax)

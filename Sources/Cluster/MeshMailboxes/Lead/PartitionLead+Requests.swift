@@ -210,7 +210,7 @@ extension PartitionLead {
                     to: route))
         case .drain, .drainIfIdle: effects.put(.drained)
         case .turn, .renewed, .missing, .disowned, .hostGone, .placed, .kindsChanged, .delivered, .resume, .restart,
-            .watch, .evict:
+            .watch, .evict, .waiting, .unserved, .workersChanged:
             break
         }
     }

@@ -103,7 +103,10 @@ extension PartitionLead {
     mutating func wake(over state: PartitionState, in context: LeadContext, into effects: inout Effects) {
         guard self.isLeading else { return }
         let now = context.now
-        self.callers.expire(at: now, obstacle: { [slots = self.slots] in slots[$0]?.reasonForWaiting }, into: &effects)
+        if let due = self.callers.nextWake, due <= now {
+            let reasons = self.reasonsForWaiting(over: state, at: now)
+            self.callers.expire(at: now, obstacle: reasons, into: &effects)
+        }
         while let path = self.pauses.popDue(at: now) {
             self.lineUp(path, over: state)
         }
@@ -131,6 +134,7 @@ extension PartitionLead {
         case .erasure(let path): self.readForErasure(of: path, number, answers, over: state, into: &effects)
         case .timers:
             self.stepTimers(.read(answers.first ?? []), at: context.now, into: &effects)
+        case .armed(let path): self.lookedUpTimers(of: path, number, answers, over: state, in: context, into: &effects)
         case .keys(let refused):
             self.callers.lookedUp(refused, answers, over: state, beside: self.intake, into: &effects)
             self.lookUpRefused(into: &effects)

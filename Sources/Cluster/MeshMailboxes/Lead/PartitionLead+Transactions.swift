@@ -32,13 +32,20 @@ extension PartitionLead {
 
     /// No worker could take the message. It waits, and neither this turn nor its grant counts against it.
     mutating func postpone(
-        _ source: TurnSource, at path: ActorPath, _ error: MeshError, at now: Instant, into effects: inout Effects
+        _ source: TurnSource, at path: ActorPath, _ error: MeshError, over state: PartitionState,
+        in context: LeadContext, into effects: inout Effects
     ) {
         switch source {
         case .waiting(let message):
             self.giveBack(message, at: path)
-            self.slots[path]?.isGivenBack = true
-            self.unreadable(path, error.description, at: now)
+            guard let slot = self.slots[path] else { return }
+            slot.isGivenBack = true
+            // It has waited for room in its worker, which says nothing about the next message.
+            if error.code == .deadlineExceeded, message.envelope.message.isExpired(at: context.wall) { return }
+            slot.postponements += 1
+            let (quickTries, pause) = self.limits.postponed
+            let limit = slot.postponements > quickTries ? pause : self.limits.placementPause
+            self.park(path, because: error.description, atMost: limit, over: state, in: context)
         case .ephemeral(let arrival): self.callers.reject(arrival.id, error, into: &effects)
         case .arrival: self.abandon(source, at: path, into: &effects)
         }

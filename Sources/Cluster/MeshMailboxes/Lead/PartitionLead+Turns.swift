@@ -69,9 +69,17 @@ extension PartitionLead {
         }
         for change in result.changes {
             if change.key.count > StateChange.keyBytesMax || change.value?.count ?? 0 > StateChange.valueBytesMax {
-                return complaint(
-                    "set a key of \(change.key.count) bytes to \(change.value?.count ?? 0); "
-                        + "\(StateChange.keyBytesMax) and \(StateChange.valueBytesMax) are the most")
+                let name = clipped(String(decoding: change.key, as: UTF8.self), toBytes: 64)
+                let isNameLong = change.key.count > StateChange.keyBytesMax
+                var error = complaint(
+                    isNameLong
+                        ? "set a key '\(name)' whose name has \(change.key.count) bytes, and the limit is \(StateChange.keyBytesMax)"
+                        : "set a key '\(name)' of its state to \(change.value?.count ?? 0) bytes, and the limit is \(StateChange.valueBytesMax)"
+                )
+                error.hint =
+                    isNameLong
+                    ? "shorten the name" : "keep less in it, spread it over several actors, or store it as an artifact"
+                return error
             }
         }
         // One more may be the reply.
@@ -107,13 +115,7 @@ extension PartitionLead {
             return "set a timer whose name has more than \(TimerID.nameBytesMax) bytes, or its schedule more than "
                 + "\(TimerChange.scheduleBytesMax)"
         }
-        let armed = Int(clamping: state.actor(path)?.timerCount ?? 0)
-        let limit = self.slots[path]?.kind.mailboxLimit ?? ActorKind.mailboxLimitDefault
-        guard armed >= limit,
-            result.timers.contains(where: \.isSet)
-                || result.letters.contains(where: { $0.path == path && $0.notBefore != nil })
-        else { return nil }
-        return "set a timer or delayed a message to itself, and \(armed) of these wait already, its limit"
+        return self.complaint(aboutTimerCount: result, of: path, over: state)
     }
 
     /// The outcome of a turn, on its way to the log. A turn that only read has nothing to log: its reply waits until what

@@ -119,6 +119,9 @@ public struct PartitionLead: GroupLead {
         case .openSession(let requester): self.gather(.session(requester), for: requester, into: &effects)
         case .turn(let report): self.reported(report, over: state, in: context, into: &effects)
         case .renewed(let id): self.hosts.step(.renewed, of: id, at: context.now)
+        case .waiting(let id, let reason): self.waiting(id, because: reason, at: context.now)
+        case .unserved(let id): self.unserved(id, over: state, in: context)
+        case .workersChanged: self.workersChanged()
         case .missing(let id, let order): self.missing(id, order: order, into: &effects)
         case .disowned(let id): self.disowned(id, into: &effects)
         case .hostGone(let host): self.hostGone(host, in: context, into: &effects)
@@ -146,7 +149,7 @@ public struct PartitionLead: GroupLead {
         switch request {
         case .message, .refused, .openSession, .deadLetters, .erase, .repair, .delivery: true
         case .turn, .renewed, .missing, .disowned, .hostGone, .placed, .kindsChanged, .delivered, .drain, .drainIfIdle,
-            .resume, .restart, .watch, .evict:
+            .resume, .restart, .watch, .evict, .waiting, .unserved, .workersChanged:
             false
         }
     }
@@ -225,7 +228,7 @@ extension PartitionLead {
         var activity = LeadActivity(
             isLive: slot.activation != nil, host: slot.activation?.host.node, obstacle: slot.obstacle,
             failures: slot.pausedUntil == nil ? 0 : slot.failures, moves: slot.moves)
-        if let source = slot.running.first?.source {
+        if let source = slot.running.first?.source, slot.backlog == nil {
             activity.turn = LeadActivity.RunningTurn(message: source.envelope.message.id, since: slot.turnBegan)
             if case .waiting(let message) = source { activity.turn?.offset = message.offset }
         }

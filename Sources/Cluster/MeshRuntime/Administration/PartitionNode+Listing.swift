@@ -9,8 +9,10 @@ struct LiveActor: Sendable {
     var path: ActorPath
     var record: ActorRecord?
     var activity: LeadActivity?
+    var delay: ActorDelay?
 
-    init(_ path: ActorPath, in replica: GroupReplica<PartitionLead>) {
+    init(_ path: ActorPath, in replica: GroupReplica<PartitionLead>, at now: Instant) {
+        self.delay = replica.lead.delay(of: path, over: replica.state, at: now)
         self.path = path
         self.record = replica.state.actor(path)
         self.activity = replica.lead.activity(of: path)
@@ -41,7 +43,7 @@ extension PartitionNode {
             query.limit != nil
             ? []
             : self.gather { replica in
-                Set(replica.state.busyActors + replica.lead.activePaths).map { LiveActor($0, in: replica) }
+                Set(replica.state.busyActors + replica.lead.activePaths).map { self.live($0, in: replica) }
             }.filter { self.lists($0.path, for: query, hiding: hidden) }.map(self.view)
         let partitions = self.gather { [FirstGroups.partition(of: $0.group)].compactMap(\.self) }
         let scan = ActorScan(
@@ -76,8 +78,12 @@ extension PartitionNode {
             guard let replica = shard.replicas[FirstGroups.group(of: partition)], replica.raft.isReady else {
                 return nil
             }
-            return LiveActor(path, in: replica)
+            return self.live(path, in: replica)
         }
+    }
+
+    private func live(_ path: ActorPath, in replica: GroupReplica<PartitionLead>) -> LiveActor {
+        LiveActor(path, in: replica, at: self.configuration.clock().now)
     }
 
     func lists(_ path: ActorPath, for query: ActorQuery, hiding hidden: [String]) -> Bool {
@@ -91,7 +97,7 @@ extension PartitionNode {
     func busyActors(for query: ActorQuery) -> [LiveActor] {
         let hidden = self.hosted.kinds.installed.hiddenPrefixes(listing: query.prefix)
         return self.gather { replica in
-            replica.state.totals.messages == 0 ? [] : replica.state.busyActors.map { LiveActor($0, in: replica) }
+            replica.state.totals.messages == 0 ? [] : replica.state.busyActors.map { self.live($0, in: replica) }
         }.filter { self.lists($0.path, for: query, hiding: hidden) }
     }
 

@@ -119,7 +119,8 @@ extension PartitionNode {
 
     func head(of path: ActorPath) async throws -> HeadMessage {
         guard let live = self.live(path) else { throw Self.notLeader(of: self.partition(of: path)) }
-        let isStuck = self.hindrance(of: live, at: self.configuration.clock().now) != nil
+        // A message that only waits for its turn is not to blame.
+        let isStuck = self.hindrance(of: live, at: self.configuration.clock().now).map { $0.delay == nil } ?? false
         if let turn = live.activity?.turn {
             return HeadMessage(id: turn.message.description, offset: turn.offset?.rawValue, isStuck: isStuck)
         }

@@ -1,6 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
-internal import MeshMailboxes
+package import MeshMailboxes
 internal import MeshPlacement
 
 /// The actors of one definition that are stuck for the same kind of reason.
@@ -10,6 +10,8 @@ package struct StuckActors: Codable, Sendable {
     /// Empty if there is none.
     package var definition: String
     package var cause: Cause
+    /// What `blocked` actors wait for if they are in good order. It is no `Cause`, since 0.7.0 knows no further one.
+    package var delay: ActorDelay.Cause?
     package var count: Int
     package var messages: Int
     /// One of them, and why it is stuck.
@@ -17,7 +19,7 @@ package struct StuckActors: Codable, Sendable {
     package var sentence: String
 
     package static func merged(_ groups: [StuckActors]) -> [StuckActors] {
-        let keyed = groups.map { ("\($0.definition) \($0.cause)", $0) }
+        let keyed = groups.map { ("\($0.definition) \($0.cause) \($0.delay?.rawValue ?? "")", $0) }
         let sums = Dictionary(keyed) { first, second in
             var sum = first.path < second.path ? first : second
             (sum.count, sum.messages) = (first.count + second.count, first.messages + second.messages)
@@ -33,6 +35,7 @@ struct Hindrance {
     var sentence: String
     /// It has lasted long enough for a warning. A worker that restarts is no trouble, nor is one failed attempt.
     var isLasting = true
+    var delay: ActorDelay.Cause?
 }
 
 extension PartitionNode {
@@ -63,7 +66,13 @@ extension PartitionNode {
                 cause: .blocked, sentence: "it has waited \(text(waited)) for \(awaited)",
                 isLasting: waited > Self.lastingWait)
         }
-        guard actor.failures > 0 else { return nil }
+        guard actor.failures > 0 && actor.delay?.cause != .worker else {
+            guard let delay = actor.delay else { return nil }
+            let waited = delay.since.map { now - $0 } ?? Self.lastingWait
+            guard waited > Self.startMax else { return nil }
+            return Hindrance(
+                cause: .blocked, sentence: delay.sentence, isLasting: waited >= Self.lastingWait, delay: delay.cause)
+        }
         return Hindrance(
             cause: .failing, sentence: "its next message has failed \(counted(actor.failures, "time"))",
             isLasting: actor.failures >= Self.lastingFailures)
@@ -78,7 +87,8 @@ extension Runtime {
         let each = node.busyActors(for: ActorQuery(prefix: "")).compactMap { actor -> StuckActors? in
             guard let hindrance = node.hindrance(of: actor, at: now), hindrance.isLasting else { return nil }
             return StuckActors(
-                definition: node.definition(of: actor.path) ?? "", cause: hindrance.cause, count: 1,
+                definition: node.definition(of: actor.path) ?? "", cause: hindrance.cause, delay: hindrance.delay,
+                count: 1,
                 messages: Int(clamping: actor.record?.count ?? 0), path: actor.path.description,
                 sentence: hindrance.sentence)
         }

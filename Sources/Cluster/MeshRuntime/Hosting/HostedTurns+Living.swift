@@ -11,6 +11,8 @@ extension HostedTurns {
     private static let endGrace = Duration.seconds(1)
     /// How often the programs are looked at, in case one has nothing to do any more, or no leader.
     private static let lookInterval = Duration.seconds(5)
+    /// A missing program fails for each of its actors, and `status` counts them all.
+    private static let warningsMax = (count: 20, period: Duration.seconds(10))
 
     /// Until `close`. By then turns have had their time, so what is left after a moment is taken down.
     func run() async {
@@ -55,6 +57,7 @@ extension HostedTurns {
         guard let error else { return }
         guard !error.isShortage else { return self.step(.starved(reason: "\(error.message); \(error.hint)"), of: key) }
         self.step(.failed(reason: error.hint.isEmpty ? error.message : "\(error.message); \(error.hint)"), of: key)
+        guard self.takeWarning() else { return }
         let failures = self.state.withLock { $0.residences.failureCount(of: key) }
         self.logger.warning(
             "an actor cannot run; its messages wait",
@@ -62,6 +65,15 @@ extension HostedTurns {
                 "path": "\(key.path)", "reason": "\(error.message)", "hint": "\(error.hint)",
                 "retry_after": "\(self.configuration.backoff(afterFailures: failures))",
             ])
+    }
+
+    private func takeWarning() -> Bool {
+        let now = self.clock().now
+        return self.state.withLock { state in
+            if state.warnings.until <= now { state.warnings = (0, now + Self.warningsMax.period) }
+            state.warnings.count += 1
+            return state.warnings.count <= Self.warningsMax.count
+        }
     }
 
     private func serve(_ key: Key, by handler: any ActorHandler) async {

@@ -21,6 +21,8 @@ extension HostedTurns {
             self.hosted.step(.finished(end, ActorState()), of: self.key)
         }
 
+        func waits(because reason: String?) { self.hosted.step(.waits(reason: reason ?? ""), of: self.key) }
+
         func gone() { self.hosted.step(.gone, of: self.key) }
 
         func ended(_ error: HandlerStartError?) { self.hosted.ended(self.key, error) }

@@ -27,6 +27,8 @@ final class HostedTurns: Sendable {
         /// Programs that were told to end, and the tasks that wait for that.
         var ending: Set<Key> = []
         var watchers: [Key: CheckedContinuation<Void, Never>] = [:]
+        /// How many failed starts were logged in the current period, and when that ends.
+        var warnings = (count: 0, until: Instant(nanoseconds: 0))
     }
 
     /// What must be done outside of the lock.

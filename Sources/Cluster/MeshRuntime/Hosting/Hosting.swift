@@ -43,6 +43,13 @@ final class Hosting: Sendable {
         let placement = hosting?.definition.placement ?? ActorPlacement()
         var preferred: NodeID?
         if case (let definition, .relayed(let runners, _)?)? = hosting {
+            runners.observeWorkers { [submitToAll] in submitToAll(.workersChanged) }
+            if !runners.isServed(definition, mayBeInTurn: query.holder != nil),
+                let partition = FirstGroups.partition(of: group)
+            {
+                self.submit(.unserved(query.id), partition, .other)
+                return runners.noteUnserved(query.path, of: definition)
+            }
             preferred = runners.preferredHost(for: definition)
         }
         self.step(.ask(query, placement, group, isPooled: hosting?.pool != nil, preferred: preferred))

@@ -25,6 +25,7 @@ public enum HostingInput: Sendable {
             self = .placer(.placed(id, placed, .init(group: group, path: path), from: node))
         case .report(let report): self = .lead(.turn(report))
         case .renewed(let id): self = .lead(.renewed(id))
+        case .waiting(let id, let reason): self = .lead(.waiting(id, reason: reason))
         case .missing(let id, let order): self = .lead(.missing(id, order: order))
         case .disowned(let id): self = .lead(.disowned(id))
         }

@@ -36,6 +36,8 @@ public struct Residences: Sendable {
         case starved(reason: String)
         /// The program did its turn, or could not.
         case finished(TurnEnd, ActorState)
+        /// Its turn waits for room in a worker. An empty reason says that the wait is over.
+        case waits(reason: String)
         /// It ended between two turns.
         case gone
         /// The program is taken down. Whoever asked meanwhile gets another.
@@ -182,6 +184,9 @@ public struct Residences: Sendable {
         case .failed(let reason): self.failed(key, because: reason, at: now, into: &effects)
         case .starved(let reason): self.starved(key, because: reason, into: &effects)
         case .finished(let end, let state): self.finished(end, state, key, at: now, into: &effects)
+        case .waits(let reason):
+            guard let residence = self.residences[key], let id = residence.activation else { return }
+            effects.append(.tell(.waiting(id, reason: reason), key.group, to: residence.lead))
         case .gone: self.gone(key, at: now, into: &effects)
         case .ended: self.ended(key, at: now, into: &effects)
         case .wake: self.wake(key, at: now, into: &effects)
@@ -424,7 +429,7 @@ public struct Residences: Sendable {
 
     /// Like an actor that meets the limit on programs, it waits, and an idle program makes room.
     private mutating func starved(_ key: Key, because reason: String, into effects: inout [Effect]) {
-        self.evictIdle(of: nil, into: &effects)
+        if self.residences[key]?.pool == nil { self.evictIdle(of: nil, into: &effects) }
         guard let question = self.residences[key]?.question.take() else { return }
         let placed = HostFrame.placed(question.query.id, key.path, .nowhere(missing: reason))
         effects.append(.tell(placed, key.group, to: question.lead))

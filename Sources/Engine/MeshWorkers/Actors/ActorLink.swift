@@ -44,6 +44,7 @@ struct ActorLink: Sendable {
     let code: ActorCode?
     /// See `AgentRoute.suspicion`.
     let suspicion: Int
+    let gate: TurnGate
     private let way: Way
     /// Frames that have found the queue full.
     private(set) var unsent: [[UInt8]] = []
@@ -52,10 +53,12 @@ struct ActorLink: Sendable {
         self.instance = slot.connection.instance
         self.code = slot.connection.actorCode[route.name]
         self.suspicion = route.suspicion
+        self.gate = slot.connection.gate
         self.way = .local(slot)
     }
 
-    private init(_ route: ActorRoute, _ channel: WorkerChannel, way: Way) {
+    private init(_ route: ActorRoute, _ channel: WorkerChannel, gate: TurnGate, way: Way) {
+        self.gate = gate
         self.instance = channel.instance
         self.code = channel.actorCode[route.name]
         self.suspicion = route.suspicion
@@ -64,11 +67,11 @@ struct ActorLink: Sendable {
 
     /// Passes a link to `opened`, and serves it until it is closed or the worker has gone.
     static func relay(
-        _ route: ActorRoute, through channel: WorkerChannel, to receiver: @escaping Receiver,
+        _ route: ActorRoute, through channel: WorkerChannel, behind gate: TurnGate, to receiver: @escaping Receiver,
         opened: (ActorLink) -> Void
     ) async {
         let (outgoing, closing) = (MessageQueue(), MessageQueue())
-        opened(ActorLink(route, channel, way: .piped(outgoing: outgoing, closing: closing)))
+        opened(ActorLink(route, channel, gate: gate, way: .piped(outgoing: outgoing, closing: closing)))
         await withDiscardingTaskGroup { group in
             group.addTask {
                 while let frame = try? await channel.incoming.receive(countMax: 1).first {

@@ -69,6 +69,23 @@ struct ActorLinker: Sendable {
     /// Whether the worker may get such a turn before it has answered the earlier ones.
     func allowsAhead(_ wanted: ActorRoute) -> Bool {
         self.link?.code?.methods != nil && self.link?.suspicion == 0 && self.isUsable(for: wanted) && self.isChosen
+            && self.link?.gate.isContended == false
+    }
+
+    func lane(of order: TurnOrder) -> TurnLane.Key {
+        let message = order.envelope.message
+        return TurnLane.Key(
+            actor: self.actor.spec.name, need: self.actor.need(of: order),
+            isCall: order.envelope.kind == .ask && message.deadline != nil,
+            isRetry: self.hub.state.withLock { $0.actorRouter.hasTimedOut(message.id) })
+    }
+
+    /// Whether a turn that waits for room should go to another worker. All of them ask at once, so each draws a lot.
+    func leavesBacklog(for wanted: ActorRoute) -> Bool {
+        let workers = self.hub.state.withLock { $0.table.all }
+        let excess = ActorRouter.excess(
+            of: self.link?.instance, for: wanted, versions: self.actor.spec.versions, among: workers)
+        return Double.random(in: 0..<1) < excess
     }
 
     private func isUsable(for wanted: ActorRoute) -> Bool {
@@ -116,6 +133,8 @@ struct ActorLinker: Sendable {
         for wanted: ActorRoute, first: ActorRoute? = nil, within limit: Duration, in runner: WorkerRunner
     ) -> Progress {
         self.unlink()
+        // Its leader keeps an actor that has no worker, at no cost.
+        guard self.hub.hasWorker(for: wanted) else { return .failed }
         let (hub, deadline, roster) = (self.hub, ContinuousClock.now + limit, self.hub.rosterChanges.version)
         let route = first ?? hub.route(wanted, versions: self.actor.spec.versions, from: nil)
         let target = WorkerTarget.actorRoute(route)
@@ -136,7 +155,10 @@ struct ActorLinker: Sendable {
                     to: target, keepsWaiting: keepsWaiting,
                     local: { runner.post(.found(.local(connection: $0, route))) },
                     { channel in
-                        await ActorLink.relay(route, through: channel, to: receiver) { runner.post(.found(.piped($0))) }
+                        let gate = hub.gate(ofRemote: channel.instance)
+                        await ActorLink.relay(route, through: channel, behind: gate, to: receiver) {
+                            runner.post(.found(.piped($0)))
+                        }
                     })
             } catch { Self.searchAgain(in: runner) }
         }

@@ -7,11 +7,14 @@ struct ActorRouter {
     /// A worker may have a fifth more than the mean, and this many on top. Balanced workers thus exchange nothing.
     private static let slack = 3
     private static let suspectsMax = 10_000
+    private static let timeoutsMax = 100_000
 
     /// The time until which earlier moves have used the rate.
     private var movedUntil = ContinuousClock.now - .seconds(3_600)
     /// How often the worker of a message has died during its turn.
     private var crashes: [MessageID: Int] = [:]
+    /// The messages whose last turn has timed out.
+    private var timeouts: Set<MessageID> = []
     /// Suspects that the other nodes have not heard of. Any of them may host the message's next turn.
     var untold: [MessageID] = []
 
@@ -34,6 +37,16 @@ struct ActorRouter {
         let peers = self.peers(for: wanted, versions: versions, among: workers).workers
         let near = peers.filter { $0.node == node && !self.isOverloaded($0, among: peers, adding: 1) }
         return (near.isEmpty ? peers : near).min { $0.activations < $1.activations }
+    }
+
+    /// The part of a worker's activations that other workers should have, from 0 to 1.
+    static func excess(
+        of instance: String?, for wanted: ActorRoute, versions: ActorVersions?, among workers: [WorkerView]
+    ) -> Double {
+        let peers = self.peers(for: wanted, versions: versions, among: workers).workers
+        guard let own = peers.first(where: { $0.instance == instance }) else { return peers.isEmpty ? 0 : 1 }
+        guard self.isOverloaded(own, among: peers) else { return 0 }
+        return 1 - Double(peers.reduce(0) { $0 + $1.activations }) / Double(peers.count * own.activations)
     }
 
     /// The route with the version that gets the activations, and its workers.
@@ -75,5 +88,15 @@ struct ActorRouter {
         self.crashes[message, default: 0] += 1
     }
 
-    mutating func clear(_ message: MessageID) { self.crashes[message] = nil }
+    func hasTimedOut(_ message: MessageID) -> Bool { self.timeouts.contains(message) }
+
+    mutating func noteTimeout(of message: MessageID) {
+        if self.timeouts.count >= Self.timeoutsMax { self.timeouts = [] }
+        self.timeouts.insert(message)
+    }
+
+    mutating func clear(_ message: MessageID) {
+        self.crashes[message] = nil
+        self.timeouts.remove(message)
+    }
 }

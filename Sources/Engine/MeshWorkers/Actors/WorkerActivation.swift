@@ -15,6 +15,8 @@ struct WorkerActivation: Sendable {
         case found(ActorLinker.Finding)
         /// From the link with this number. Nil is its end.
         case received(ScannedFrame?, link: Int)
+        /// About the turn that waits for room in its worker.
+        case window(TurnWindow.News, ticket: Int)
         case alarm
     }
 
@@ -41,7 +43,9 @@ struct WorkerActivation: Sendable {
     /// The oldest first. The worker has been given `sentCount` of them.
     private var turns: [TurnOrder] = []
     private var sentCount = 0
-    /// When the oldest turn was sent, or the one before it was answered.
+    /// Of the oldest turn, unless that was sent ahead.
+    private var ticket: TurnTicket?
+    /// When the oldest turn was sent or has begun, or the one before it was answered.
     private var began = ContinuousClock.now
     private var hasRunTurn = false
     /// The actor's version before this worker's first write, which also carries the effects of a class's start hooks.
@@ -60,16 +64,17 @@ struct WorkerActivation: Sendable {
         switch input {
         case .found(let finding) where !self.linker.isSearching: self.linker.discard(finding)
         case _ where self.phase == .ended: break
-        case .start: self.follow(self.linker.search(for: self.wanted, within: Self.startMax, in: runner))
+        case .start: self.follow(self.linker.search(for: self.wanted, within: Self.startMax, in: runner), in: runner)
         case .command(.run(let order, let state)):
             if let state { self.load(state, at: order.version) }
             self.turns.append(order)
         case .command(.end): self.end(nil)
-        case .found(let finding): self.follow(self.linker.take(finding, for: self.wanted, in: runner))
+        case .found(let finding): self.follow(self.linker.take(finding, for: self.wanted, in: runner), in: runner)
         case .received(let frame, let link): if self.linker.isCurrent(link) { self.received(frame) }
+        case .window(let news, let ticket): if self.ticket?.number == ticket, self.isWaiting { self.take(news) }
         case .alarm:
             self.hasAlarm = false
-            if let limit = self.timeout, .now - self.began >= limit { self.lose(.timedOut(limit)) }
+            self.checkTimeout()
         }
     }
 
@@ -81,6 +86,7 @@ struct WorkerActivation: Sendable {
     }
 
     private mutating func end(_ error: HandlerStartError?) {
+        self.endTicket(as: .withdrawn)
         (self.phase, self.state, self.turns, self.sentCount) = (.ended, ActorState(), [], 0)
         self.linker.close { [host] in host.ended(error) }
     }
@@ -96,7 +102,10 @@ struct WorkerActivation: Sendable {
     /// Gives the worker the turns that it may have now.
     mutating func sendTurns(in runner: WorkerRunner) {
         self.linker.link?.flush()
-        if self.sentCount == 0, !self.turns.isEmpty, !self.linker.isSearching { self.begin(in: runner) }
+        if self.isWaiting, self.phase != .up || self.linker.link == nil { self.stopWaiting() }
+        if self.sentCount == 0, !self.turns.isEmpty, !self.linker.isSearching, !self.isWaiting {
+            self.begin(in: runner)
+        }
         while self.sentCount > 0, self.sentCount < self.turns.count, self.phase == .up,
             self.linker.allowsAhead(self.linker.route(for: self.turns[self.sentCount]))
         {
@@ -113,15 +122,15 @@ struct WorkerActivation: Sendable {
         guard self.phase == .up else { return self.finish(.failure(.gone("its worker has stopped it"))) }
         let wanted = self.wanted
         switch self.linker.choose(for: wanted, mayLeave: self.hasRunTurn) {
-        case .stay: self.sendNext()
+        case .stay: self.askForRoom(in: runner)
         case .leave: self.finish(.failure(.gone("its worker is on another node")))
-        case .postpone: self.follow(.failed)
+        case .postpone: self.follow(.failed, in: runner)
         case .move(let route):
-            self.follow(self.linker.search(for: wanted, first: route, within: Self.waitMax, in: runner))
+            self.follow(self.linker.search(for: wanted, first: route, within: Self.waitMax, in: runner), in: runner)
         }
     }
 
-    private mutating func follow(_ progress: ActorLinker.Progress) {
+    private mutating func follow(_ progress: ActorLinker.Progress, in runner: WorkerRunner) {
         switch progress {
         case .searching: break
         case .failed where self.phase == .starting && self.linker.isReplaced: self.end(nil)
@@ -129,7 +138,7 @@ struct WorkerActivation: Sendable {
             self.end(
                 HandlerStartError(
                     "no worker serves the actor \(self.actor.spec.name)",
-                    hint: "start one; 'meshnode workers' lists them"))
+                    hint: "start one; 'meshnode workers' lists them", isShortage: true))
         case .failed: self.finish(.failure(self.linker.postponement(for: self.wanted)))
         case .linked where self.phase == .starting:
             self.phase = .up
@@ -137,11 +146,71 @@ struct WorkerActivation: Sendable {
         case .linked:
             (self.isStateKnown, self.firstVersion) = (false, nil)
             // Its caller may have been told meanwhile that the time is over.
-            guard self.turns[0].envelope.message.isExpired(at: systemWallClock()) else { return self.sendNext() }
+            guard self.turns[0].envelope.message.isExpired(at: systemWallClock()) else {
+                return self.askForRoom(in: runner)
+            }
             self.linker.releaseSuspect()
-            self.follow(.failed)
+            self.follow(.failed, in: runner)
         }
     }
+
+    // MARK: The worker's window
+
+    private var isWaiting: Bool { self.ticket?.isAdmitted == false }
+
+    private mutating func askForRoom(in runner: WorkerRunner) {
+        guard let gate = self.linker.link?.gate else { return }
+        self.ticket = TurnTicket(for: self.turns[0], in: self.linker.lane(of: self.turns[0]), at: gate, by: runner)
+        if !self.isWaiting { self.sendNext() }
+    }
+
+    private mutating func take(_ news: TurnWindow.News) {
+        guard self.phase == .up, let link = self.linker.link else { return self.stopWaiting() }
+        switch news {
+        case .admitted:
+            self.ticket?.isAdmitted = true
+            if self.ticket?.isReported == true { self.host.waits(because: nil) }
+            self.sendNext()
+        case .delayed(let count):
+            guard self.hub.mesh.supports(.currentFormats) else { return }
+            self.ticket?.isReported = true
+            self.host.waits(because: "its worker \(link.instance) has a backlog of \(counted(count, "turn"))")
+        case .expired:
+            self.linker.releaseSuspect()
+            let reason = "the deadline passed while the worker \(link.instance) had a backlog of turns"
+            let error = MeshError(.deadlineExceeded, reason, hint: "start more workers, or send less")
+            self.finish(.failure(.refused(error, as: .postponed)))
+        case .reconsider: if self.linker.leavesBacklog(for: self.wanted) { self.stopWaiting() }
+        }
+    }
+
+    /// The leader places the actor again. It would not repeat an ephemeral message that was interrupted.
+    private mutating func stopWaiting() {
+        let isEphemeral = self.turns[0].isEphemeral && !self.turns[0].isRead
+        self.noteGone()
+        self.finish(.failure(isEphemeral ? .gone("its worker has stopped it") : .interrupted))
+        self.turns = []
+    }
+
+    private mutating func endTicket(as end: TurnWindow.End) { self.ticket.take()?.end(as: end) }
+
+    /// A turn's time counts from when the worker began it.
+    private mutating func checkTimeout() {
+        guard let limit = self.timeout, .now - self.began >= limit else { return }
+        switch self.ticket.map({ $0.gate.standing(of: $0.number, sent: self.began) }) {
+        case .begun(let time)? where .now - time < limit: self.began = time
+        case .unread?: self.lose(.frozen)
+        case .suspect? where self.linker.link?.suspicion != AgentRoute.suspicionMax:
+            self.hub.suspect(self.turns[0].envelope.message.id)
+            self.lose(.frozen)
+        default:
+            self.hub.state.withLock { $0.actorRouter.noteTimeout(of: self.turns[0].envelope.message.id) }
+            self.endTicket(as: .timedOut)
+            self.lose(.timedOut(limit))
+        }
+    }
+
+    // MARK: Frames
 
     private mutating func sendNext() {
         let frame = self.actor.turnFrame(
@@ -168,8 +237,6 @@ struct WorkerActivation: Sendable {
         Alarm.set(within: period) { [weak runner] in runner?.post(.alarm) }
     }
 
-    // MARK: Receiving
-
     private mutating func received(_ frame: ScannedFrame?) {
         guard let frame else { return self.lose(.disconnected(wasAlone: false)) }
         if let farewell = frame.bytes.first.flatMap(ActorFarewell.init) {
@@ -189,6 +256,9 @@ struct WorkerActivation: Sendable {
     private mutating func answered(_ frame: ScannedFrame) {
         let (order, code) = (self.turns[0], self.linker.link?.code)
         self.hub.state.withLock { $0.actorRouter.clear(order.envelope.message.id) }
+        if let pace = self.ticket?.pace(since: self.began, timeout: self.timeout) {
+            self.endTicket(as: .answered(pace))
+        }
         self.linker.releaseSuspect()
         do throws(TurnFailure) {
             // An older worker beside a newer one keeps the rules that its code was written for.
@@ -211,6 +281,7 @@ struct WorkerActivation: Sendable {
 
     /// The host ends the activation if the outcome discards the turns behind this one.
     private mutating func finish(_ outcome: Result<TurnAnswer, TurnFailure>) {
+        self.endTicket(as: .withdrawn)
         let order = self.turns.removeFirst()
         // An empty array keeps its capacity.
         if self.turns.isEmpty { self.turns = [] }

@@ -13,6 +13,17 @@ struct WorkerActors: TurnRunners {
         self.hub.served(definition).flatMap(self.hub.expectActivation)
     }
 
+    func observeWorkers(_ wake: @escaping @Sendable () -> Void) { self.hub.state.withLock { $0.unserved.wake = wake } }
+
+    func isServed(_ definition: ActorDefinition, mayBeInTurn: Bool) -> Bool {
+        guard let actor = self.hub.served(definition), !self.hub.hasWorker(for: actor.anyWorker) else { return true }
+        return mayBeInTurn && self.hub.workers.contains { $0.draining && $0.actors.contains(actor.spec.name) }
+    }
+
+    func noteUnserved(_ path: ActorPath, of definition: ActorDefinition) {
+        if let actor = self.hub.served(definition) { self.hub.noteUnserved(path, of: actor) }
+    }
+
     func runner(for path: ActorPath, definition: ActorDefinition, host: any TurnHost) throws(HandlerStartError)
         -> any TurnRunner
     {

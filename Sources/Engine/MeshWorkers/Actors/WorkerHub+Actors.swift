@@ -50,6 +50,26 @@ extension WorkerHub {
         }
     }
 
+    /// For the turns that this node gives to a worker of another node.
+    func gate(ofRemote instance: String) -> TurnGate {
+        self.state.withLock { state in
+            let gate = state.remoteGates[instance] ?? TurnGate()
+            state.remoteGates[instance] = gate
+            return gate
+        }
+    }
+
+    /// Lets the turns that wait for room in a worker go to another.
+    func reconsiderBacklogs() {
+        let gates = self.state.withLock { state in
+            let gates = state.connections.values.map(\.gate) + state.remoteGates.values
+            let instances = Set(state.table.all.map(\.instance))
+            state.remoteGates = state.remoteGates.filter { instances.contains($0.key) }
+            return gates
+        }
+        for gate in gates { gate.reconsider() }
+    }
+
     /// The message's worker has died during its turn.
     func suspect(_ message: MessageID) {
         self.state.withLock { state in

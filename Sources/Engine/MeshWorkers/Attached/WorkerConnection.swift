@@ -40,6 +40,7 @@ final class WorkerConnection: Sendable {
 
     let node: String
     let outgoing = MessageQueue(bytesMax: 8 << 20)
+    let gate = TurnGate()
     private let hub: WorkerHub
     private let socket: any WorkerSocket
     private let key: WorkerKey?
@@ -143,13 +144,15 @@ final class WorkerConnection: Sendable {
         self.drain()
     }
 
-    /// Notices that the worker has frozen or thawed. The workers of an SDK that reports no `source` may never answer pings.
+    /// The workers of an SDK that reports no `source` may never answer pings.
+    private var promisesPongs: Bool {
+        self.features.contains(Self.actorMethods) || self.versions.values.contains { $0.source != nil }
+    }
+
+    /// Notices that the worker has frozen or thawed.
     func checkPulse() {
         let pulse = self.socket.pulse
-        let isFrozen =
-            pulse.unanswered >= Self.unansweredMax
-            && (pulse.hasEverAnswered || self.features.contains(Self.actorMethods)
-                || self.versions.values.contains { $0.source != nil })
+        let isFrozen = pulse.unanswered >= Self.unansweredMax && (pulse.hasEverAnswered || self.promisesPongs)
         defer { if isFrozen, let since = pulse.silentSince { self.evictActors(silentSince: since) } }
         guard self.state.withLock({ exchange(&$0.isFrozen, with: isFrozen) }) != isFrozen else { return }
         self.change { $0.frozen = isFrozen ? true : nil }
@@ -330,6 +333,7 @@ final class WorkerConnection: Sendable {
         }
         try await register(hello)
         self.state.withLock { $0.hello = hello }
+        self.gate.attach(self.promisesPongs ? self.socket : nil, threaded: hello.threaded ?? [:])
         let agents = Self.names(of: hello.agents)
         let actors = Self.names(of: hello.actors)
         var view = WorkerView(

@@ -76,6 +76,7 @@ extension WorkerHub: MeshService {
                     connection.checkPulse()
                     connection.checkStandby()
                 }
+                self.wakeUnserved(isRosterNew: false)
                 for request in self.takeSuspectNews() {
                     for node in members where node != self.mesh.localNode {
                         group.addTask { _ = await self.ask(node, request) }
@@ -174,6 +175,8 @@ extension WorkerHub: MeshService {
         }
         guard let waiters else { return }
         for signal in waiters + [self.rosterChanges] { signal.fire() }
+        self.wakeUnserved(isRosterNew: true)
+        self.reconsiderBacklogs()
     }
 
     /// Reports each agent whose last worker has gone since the previous call.

@@ -49,6 +49,9 @@ public final class WorkerHub: Sendable {
         var servedActors: [String: ServedActor] = [:]
         /// The workers of the activations that this node hosts.
         var actorWorkers: [ActorPath: String] = [:]
+        /// By instance.
+        var remoteGates: [String: TurnGate] = [:]
+        var unserved = UnservedActors()
     }
 
     let mesh: any MeshClient
@@ -121,7 +124,8 @@ public final class WorkerHub: Sendable {
 
     var waitingHere: [WorkerTarget: Int] {
         let (waiters, queued) = self.state.withLock { ($0.table.waiters.mapValues(\.count), $0.queued) }
-        let counts = waiters.flatMap { target, count in target.counted.map { ($0, count) } }
+        let unserved = self.state.withLock { $0.unserved.counts }
+        let counts = waiters.flatMap { target, count in target.counted.map { ($0, count) } } + unserved
         return Dictionary(counts, uniquingKeysWith: +).merging(queued?() ?? [:], uniquingKeysWith: max)
     }
 

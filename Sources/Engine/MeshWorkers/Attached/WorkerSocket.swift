@@ -11,6 +11,9 @@ public protocol WorkerSocket: Sendable {
     /// Sends the frames as the lines of messages, until the queue has ended and is empty.
     func send(from frames: MessageQueue) async throws
     var pulse: SocketPulse { get }
+    /// Sends a ping now, and calls `done` when that or a later one is answered. A further call replaces `done`.
+    /// Returns false if the socket has no pings.
+    func ping(then done: @escaping @Sendable () -> Void) -> Bool
 }
 
 extension WorkerSocket {
@@ -18,6 +21,8 @@ extension WorkerSocket {
     package static var batchBytes: Int { 1 << 20 }
 
     public var pulse: SocketPulse { SocketPulse() }
+
+    public func ping(then done: @escaping @Sendable () -> Void) -> Bool { false }
 
     public func receive(dispatching dispatch: @escaping @Sendable ([UInt8]) -> [UInt8]) async throws -> [[UInt8]] {
         try await self.receive()
@@ -50,6 +55,8 @@ public struct WorkerHello: Codable, Sendable {
     public var actors: [JSONValue]?
     public var inactive: [String]?
     public var features: [String]?
+    /// By actor, the functions that take a thread for each turn.
+    public var threaded: [String: [String]]?
 
     package var release: ReleaseID? { self.worker.flatMap { ReleaseID($0) } }
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import contextvars
 import re
 import subprocess
 import sys
@@ -531,6 +532,35 @@ async def test_the_line_that_blocks_the_loop_is_logged(caplog: pytest.LogCapture
     with watching_loop():
         line = block() or sys._getframe().f_lineno  # type: ignore[func-returns-value]
     assert f"{__file__}:{line} has blocked the event loop" in caplog.text
+
+
+async def test_many_short_calls_that_delay_the_loop_are_not_blamed(caplog: pytest.LogCaptureFixture) -> None:
+    async def short() -> None:
+        time.sleep(0.01)
+
+    with watching_loop():
+        await asyncio.gather(*(short() for _ in range(160)))
+    assert "blocked the event loop" not in caplog.text
+
+
+async def test_an_idle_actor_among_many_has_no_task_and_loses_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_activation, "_IDLE_TASKS_MAX", 0)
+    seen = contextvars.ContextVar("seen", default=0)
+
+    class Counting(Account):
+        cached = 0
+
+        @method
+        async def count(self) -> int:
+            self.cached += 10
+            seen.set(seen.get() + 1)
+            return self.cached + seen.get()
+
+    before, turns = asyncio.all_tasks(), Turns(Counting)
+    assert [(await turns.call("count"))["reply"] for _ in range(2)] == [11, 22]
+    assert asyncio.all_tasks() == before
+    turns.activation.stop()
+    assert turns.ended.is_set() and turns.frames.get_nowait()["type"] == "stopped"
 
 
 async def test_a_turn_is_the_parent_of_the_users_spans() -> None:

@@ -9,6 +9,8 @@ struct LeadQuestions: Sendable {
         case refill(ActorPath)
         case outbox(Outbox.Read)
         case timers
+        /// The timers that a turn changes.
+        case armed(ActorPath)
         case erasure(ActorPath)
         case keys([RefusedRequest])
         /// The key of a call that may run before it is stored.

@@ -106,6 +106,15 @@ struct Outbox: Sendable {
         return held.remote.values.contains { $0 > limit } || held.local.contains { gauge.fill(of: $0) > limit }
     }
 
+    /// What a sender waits for, if it is held back.
+    func reason(forHolding sender: ActorPath) -> String? {
+        guard let held = self.senders[sender] else { return nil }
+        if let full = (Array(held.remote.keys) + held.local).min() {
+            return "it has sent to \(full), and waits for room in that full mailbox"
+        }
+        return held.partitions.min().map { "it waits until \($0) has taken the messages that were sent there" }
+    }
+
     // MARK: Deliveries
 
     private mutating func sent(

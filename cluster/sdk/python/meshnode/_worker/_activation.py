@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import contextlib
+import contextvars
 import functools
 import logging
 import time
@@ -33,6 +34,7 @@ from ._turn_errors import Refusal, is_refusal, turn_error
 log = logging.getLogger("meshnode")
 _STOP_HOOK_SECONDS = 10
 _CANCEL_SECONDS = 2
+_IDLE_TASKS_MAX = 1000
 
 
 class _Staged(NamedTuple):
@@ -52,7 +54,10 @@ class Activation:
     """One task runs all hooks and turns, so that a context that `on_started` has entered can be left in `on_stopped`.
 
     A worker may have tens of thousands of idle activations. An `asyncio.Queue` or a `deque` would double their size.
+    A task would too, and lengthen each garbage collection. So beyond a limit, an idle one without hooks has none.
     """
+
+    _idle_tasks = 0
 
     def __init__(
         self, connection: Connection, frame: Frame, definition: ActorDefinition, on_end: Callable[[int], None]
@@ -79,6 +84,11 @@ class Activation:
         self._has_faulted = False
         """The last turn was a fault, so the node has discarded those that it had sent ahead."""
         self._staged = _NOTHING_STAGED
+        self._variables: contextvars.Context | None = None
+        """Those of its last task, while it has none."""
+        self._begin_task()
+
+    def _begin_task(self) -> None:
         self._task = asyncio.create_task(self._run())
         self._task.add_done_callback(self._ended)
 
@@ -97,7 +107,13 @@ class Activation:
         self._wake()
 
     def _wake(self) -> None:
-        if self._wakeup is not None and not self._wakeup.done():
+        if (variables := self._variables) is not None:
+            self._variables = None
+            if self._is_stopped:
+                self._ended(None)
+            else:
+                variables.run(self._begin_task)
+        elif self._wakeup is not None and not self._wakeup.done():
             self._wakeup.set_result(None)
 
     def _abandon(self) -> None:
@@ -113,11 +129,16 @@ class Activation:
         try:
             while not self._context.is_stopping:
                 if not self._turns and not self._is_stopped:
+                    if Activation._idle_tasks >= _IDLE_TASKS_MAX and not self._definition.needs_task:
+                        return self._drop_task()
                     self._wakeup = self._task.get_loop().create_future()
+                    Activation._idle_tasks += 1
                     try:
                         await (self._wakeup if idle is None else wait_for(self._wakeup, idle))
                     except asyncio.TimeoutError:
                         break
+                    finally:
+                        Activation._idle_tasks -= 1
                 if self._is_stopped:
                     break
                 await self._take(self._turns.pop(0))
@@ -129,6 +150,11 @@ class Activation:
                 log.warning("the actor %s crashed", self._context.path, exc_info=error)
         self._is_in_turn = False
         await self._retire()
+
+    def _drop_task(self) -> None:
+        self._task.remove_done_callback(self._ended)
+        self._variables, self._wakeup = contextvars.copy_context(), None
+        del self._task
 
     async def _take(self, frame: Frame) -> None:
         is_ahead = frame.get("ahead", False)

@@ -12,6 +12,7 @@ from urllib.parse import unquote
 
 from pydantic import PydanticUserError
 
+from .. import _threads
 from .._actors._actor import Actor
 from .._actors._class import HOOKS
 from .._actors._context import ActorContext as ActorContext
@@ -146,6 +147,9 @@ class ActorDefinition:
             hook: len(inspect.signature(getattr(cls, hook)).parameters) - 1 for hook in HOOKS if hasattr(cls, hook)
         }
         """How many arguments each of the class's hooks takes. A hook may leave out those at the end."""
+        has_lifetime = bool(self.arities.keys() & {"on_started", "on_restart", "on_stopped"})
+        self.needs_task = has_lifetime or isinstance(stop, AfterIdle)
+        """An activation has something to do or to hold between its turns."""
         self.message_adapter, self.reply_adapter = self._adapters(receive, names) if receive else (None, None)
 
     def _adapters(self, receive: Callable[..., Any], names: Mapping[str, Any]) -> tuple[Any, ...]:
@@ -160,6 +164,13 @@ class ActorDefinition:
             reason = str(error).splitlines()[0]
             title = f"{self.cls.__name__}.on_receive"
             raise TypeError(f"{title} has an annotation that is not for JSON: {reason}") from error
+
+    def plain_functions(self) -> list[str]:
+        """The names of the functions that would run in a thread as a method, a timer or a hook."""
+        bases = [base for base in reversed(self.cls.__mro__) if base not in Actor.__mro__]
+        members = {name: each for base in bases for name, each in vars(base).items() if not name.startswith("__")}
+        functions = {name: each.function if isinstance(each, Method) else each for name, each in members.items()}
+        return [name for name, each in functions.items() if inspect.isfunction(each) and not _threads.is_async(each)]
 
     def params(self, path: str) -> dict[str, str]:
         pairs = zip(self.path.split("/"), path.split("/"), strict=False)

@@ -188,7 +188,8 @@ class Worker:
             "inactive": sorted(self._inactive),
         }
         origin = {"worker": os.environ.get("MESHNODE_WORKER"), "replica": os.environ.get("MESHNODE_REPLICA")}
-        return {**hello, **{key: value for key, value in origin.items() if value}}
+        threaded = {actor.name: names for actor in self.actors.values() if (names := actor.plain_functions())}
+        return {**hello, **{key: value for key, value in {**origin, "threaded": threaded}.items() if value}}
 
     def set_standby(self, is_on_standby: bool) -> None:
         self.is_on_standby = is_on_standby
