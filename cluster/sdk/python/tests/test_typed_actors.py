@@ -563,6 +563,28 @@ async def test_an_idle_actor_among_many_has_no_task_and_loses_nothing(monkeypatc
     assert turns.ended.is_set() and turns.frames.get_nowait()["type"] == "stopped"
 
 
+async def test_a_turn_starts_from_the_state_that_the_one_before_has_read_back(monkeypatch: pytest.MonkeyPatch) -> None:
+    class Rows(BaseModel):
+        rows: list[int] = []
+
+    class Table(Actor[Rows]):
+        @method
+        async def add(self, fails: bool = False) -> list[int]:
+            self.state.rows.append(len(self.state.rows))
+            if fails:
+                raise MeshError("refused", "it fails")
+            return self.state.rows
+
+    turns, model, parsed = Turns(Table), Table._actor_class.model, []
+    await turns.call("add")
+    await turns.call("add")
+    parse = model.parse
+    monkeypatch.setattr(model, "parse", lambda *arguments: parsed.append(arguments) or parse(*arguments))
+    assert (await turns.call("add"))["reply"] == [0, 1, 2] and len(parsed) == 1
+    await turns.call("add", fails=True)
+    assert (await turns.call("add"))["reply"] == [0, 1, 2, 3]
+
+
 async def test_a_turn_is_the_parent_of_the_users_spans() -> None:
     trace = pytest.importorskip("opentelemetry.trace")
 

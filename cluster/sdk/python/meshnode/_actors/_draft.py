@@ -37,10 +37,11 @@ class Draft:
         self._model, self._keys, self._exists = model, keys, bool(keys._current)
         self._raw, self._notes = keys._encoded_except(RESERVED), keys._decoded(NOTES)
         self._stored = _json.join(self._raw)
-        self.state = self._parse(self._raw, self._notes, self._stored)
-        self._encoded = model.encode(self.state)
+        kept = None if self._notes else model.read_back.take(self._stored)
+        self.state = kept[0] if kept else self._parse(self._raw, self._notes, self._stored)
+        self._encoded = self._stored if kept else model.encode(self.state)
         """It has the defaults, and lacks what the type does not know."""
-        self._plain = plain_form(self.state)
+        self._plain = kept[1] if kept else plain_form(self.state)
         self._attributes = repr(private_attributes(self.state)) if self._plain is None else None
         self._before, self._unknown = self._raw, None
         if self._encoded != self._stored:
@@ -82,7 +83,10 @@ class Draft:
         except ValueError:
             _json.refuse(self._model.loss_in_json(state), self._model.what, InvalidOutput)
             raise
-        if (plain is None or plain != plain_form(read)) and not is_same(state, read, self._model.carry):
+        if plain is not None and plain == plain_form(read):
+            if plan.whole and not (self._model.has_code or self._model.generated):
+                self._model.read_back.keep(plan.whole, read, plain)
+        elif not is_same(state, read, self._model.carry):
             plan = self._reconciled(state, plan, read)
         if not (plan.changed or self._exists or self._keys or plan.notes != self._notes or self.has_drawn_defaults):
             return False

@@ -16,6 +16,7 @@ from .._values._losses import Loss
 from .._values._notes import note_of, with_sent_note
 from .._values._parts import SCALARS
 from ._declared import Declared, StateSchema
+from ._read_back import ReadBack
 
 VERSION = "$version"
 NOTES = "$exact"
@@ -33,6 +34,7 @@ class StateModel:
         """The name of each field, by its key."""
         self.generated: set[str] = set()
         self.has_code = False
+        self.read_back = ReadBack()
         if kind is None or kind is type(None):
             return
         origin = getattr(kind, "__origin__", kind)
