@@ -15,6 +15,7 @@ from datetime import date
 from decimal import Decimal
 from pathlib import Path
 from typing import Any, ClassVar, Generic, TypeVar
+from unittest.mock import Mock
 
 import pytest
 from pydantic import BaseModel, Field, SecretStr
@@ -575,12 +576,11 @@ async def test_a_turn_starts_from_the_state_that_the_one_before_has_read_back(mo
                 raise MeshError("refused", "it fails")
             return self.state.rows
 
-    turns, model, parsed = Turns(Table), Table._actor_class.model, []
+    turns, model = Turns(Table), Table._actor_class.model
     await turns.call("add")
     await turns.call("add")
-    parse = model.parse
-    monkeypatch.setattr(model, "parse", lambda *arguments: parsed.append(arguments) or parse(*arguments))
-    assert (await turns.call("add"))["reply"] == [0, 1, 2] and len(parsed) == 1
+    monkeypatch.setattr(model, "parse", parse := Mock(wraps=model.parse))
+    assert (await turns.call("add"))["reply"] == [0, 1, 2] and parse.call_count == 1
     await turns.call("add", fails=True)
     assert (await turns.call("add"))["reply"] == [0, 1, 2, 3]
 
