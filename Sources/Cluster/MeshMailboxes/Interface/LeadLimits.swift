@@ -78,6 +78,8 @@ public struct LeadLimits: Sendable {
     public var unservedPause = Duration.seconds(300)
     /// So is one whose message no worker can take. It pauses longer after so many tries.
     public var postponed = (quickTries: 15, pause: Duration.seconds(30))
+    /// After a message has expired in a worker's backlog, operators are warned of backlogs for this long.
+    public var backlogHarmLasts = Duration.seconds(10)
     /// Nobody has named a host: ask again.
     public var placementTimeout = Duration.seconds(5)
     /// How often a host on another node is asked for its turn, and for how long it may say nothing.

@@ -183,6 +183,8 @@ final class LeadSlot {
     var postponements = 0
     /// Why its turn waits for room in its worker. The lead's capacity does not count that turn.
     var backlog: String?
+    /// The backlog in which a message has expired, until a turn succeeds.
+    var lastBacklog: String?
     /// Since when the receivers of its messages have kept it from a turn.
     var heldSince: Instant?
     var overrun = Overrun()

@@ -107,7 +107,8 @@ extension PartitionLead {
     private func obstacle(of path: ActorPath) -> String {
         guard let slot = self.slots[path] else { return "" }
         if let obstacle = slot.obstacle { return "; it cannot run: \(obstacle)" }
-        let reason = slot.backlog ?? (slot.heldSince == nil ? nil : self.outbox.reason(forHolding: path))
+        let held = slot.heldSince == nil ? nil : self.outbox.reason(forHolding: path)
+        let reason = held ?? slot.backlog ?? slot.lastBacklog
         return reason.map { "; \($0)" } ?? ""
     }
 }

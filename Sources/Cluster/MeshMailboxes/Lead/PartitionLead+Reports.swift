@@ -41,7 +41,7 @@ extension PartitionLead {
             let isValid = self.take(end, of: running, at: path, over: state, in: context, into: &effects)
             slot.timerLookup = nil
             if isValid {
-                slot.postponements = 0
+                (slot.postponements, slot.lastBacklog) = (0, nil)
                 slot.overrun.noteTurn(taking: context.now - slot.turnBegan)
             }
             guard kind.methods != nil else { continue }

@@ -41,7 +41,11 @@ extension PartitionLead {
             guard let slot = self.slots[path] else { return }
             slot.isGivenBack = true
             // It has waited for room in its worker, which says nothing about the next message.
-            if error.code == .deadlineExceeded, message.envelope.message.isExpired(at: context.wall) { return }
+            if error.code == .deadlineExceeded, message.envelope.message.isExpired(at: context.wall) {
+                slot.lastBacklog = error.message
+                self.backlogsHarmUntil = context.now + self.limits.backlogHarmLasts
+                return
+            }
             slot.postponements += 1
             let (quickTries, pause) = self.limits.postponed
             let limit = slot.postponements > quickTries ? pause : self.limits.placementPause

@@ -73,7 +73,9 @@ extension PartitionLead {
     }
 
     public func delay(of path: ActorPath, over state: PartitionState, at now: Instant) -> ActorDelay? {
-        self.slots[path]?.delay(of: path, outbox: self.outbox, gauge: self.gauge(over: state), at: now)
+        var delay = self.slots[path]?.delay(of: path, outbox: self.outbox, gauge: self.gauge(over: state), at: now)
+        if delay?.cause == .worker, now < self.backlogsHarmUntil { delay?.since = nil }
+        return delay
     }
 
     /// For the error of a caller whose deadline has passed. It does not borrow the lead.
@@ -82,7 +84,7 @@ extension PartitionLead {
             guard let slot = slots[path] else { return nil }
             let depth = Int(clamping: state.actor(path)?.count ?? 0)
             return slot.reasonForWaiting ?? slot.delay(of: path, outbox: outbox, gauge: gauge, at: now)?.sentence
-                ?? (depth > 1 ? "\(depth) messages wait in its mailbox" : nil)
+                ?? slot.lastBacklog ?? (depth > 1 ? "\(depth) messages wait in its mailbox" : nil)
         }
     }
 }

@@ -33,6 +33,8 @@ public struct PartitionLead: GroupLead {
     var appliedAt = Instant(nanoseconds: 0)
     /// When an entry is due without any command, so that log time passes.
     var tickAt: Instant?
+    /// Until then the backlogs of workers count as harmful, because a message has expired in one.
+    var backlogsHarmUntil = Instant(nanoseconds: 0)
     public internal(set) var tally = LeadTally()
 
     // The parts.

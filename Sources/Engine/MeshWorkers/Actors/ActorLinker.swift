@@ -55,6 +55,9 @@ struct ActorLinker: Sendable {
 
     var isReplaced: Bool { self.actor.isReplaced(at: self.path, in: self.hub) }
 
+    /// Of a turn in the linked worker.
+    var timeout: Duration? { self.link?.code?.timeout.map { .milliseconds($0) } }
+
     func isCurrent(_ number: Int) -> Bool { self.link != nil && self.number == number }
 
     // MARK: Choosing
@@ -77,7 +80,8 @@ struct ActorLinker: Sendable {
         return TurnLane.Key(
             actor: self.actor.spec.name, need: self.actor.need(of: order),
             isCall: order.envelope.kind == .ask && message.deadline != nil,
-            isRetry: self.hub.state.withLock { $0.actorRouter.hasTimedOut(message.id) })
+            isRetry: self.hub.state.withLock { $0.actorRouter.hasTimedOut(message.id) },
+            timeout: self.timeout)
     }
 
     /// Whether a turn that waits for room should go to another worker. All of them ask at once, so each draws a lot.

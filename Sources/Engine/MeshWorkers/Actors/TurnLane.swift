@@ -11,6 +11,7 @@ struct TurnLane: Sendable {
         var isCall: Bool
         /// An earlier turn of the message has timed out.
         var isRetry: Bool
+        var timeout: Duration?
     }
 
     struct Waiter: Sendable {

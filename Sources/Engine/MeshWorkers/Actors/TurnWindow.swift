@@ -179,7 +179,13 @@ struct TurnWindow: Sendable {
     /// A turn of unknown cost goes alone. A worker that is far behind the estimates gets nothing.
     private func fits(_ lane: Int, at now: Instant) -> Bool {
         guard let oldest = self.places.first else { return true }
-        return self.load + self.cost(of: lane) <= self.capacity && now - oldest.given < self.capacity * 3
+        // With a second turn in hand, the worker does not idle while its answer travels.
+        let isSecond = self.places.count == 1 && self.lanes[lane].cost != nil && self.lanes[oldest.lane].cost != nil
+        var room = self.capacity * (isSecond ? 5 : 1)
+        for case let timeout? in [self.lanes[lane].key.timeout, self.lanes[oldest.lane].key.timeout] {
+            room = min(room, timeout / 2)
+        }
+        return self.load + self.cost(of: lane) <= room && now - oldest.given < self.capacity * 3
     }
 
     private func cost(of lane: Int) -> Duration { self.lanes[lane].cost ?? self.capacity }

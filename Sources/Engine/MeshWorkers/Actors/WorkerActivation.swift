@@ -177,7 +177,7 @@ struct WorkerActivation: Sendable {
             self.host.waits(because: "its worker \(link.instance) has a backlog of \(counted(count, "turn"))")
         case .expired:
             self.linker.releaseSuspect()
-            let reason = "the deadline passed while the worker \(link.instance) had a backlog of turns"
+            let reason = "its worker \(link.instance) has a backlog of turns"
             let error = MeshError(.deadlineExceeded, reason, hint: "start more workers, or send less")
             self.finish(.failure(.refused(error, as: .postponed)))
         case .reconsider: if self.linker.leavesBacklog(for: self.wanted) { self.stopWaiting() }
@@ -223,9 +223,7 @@ struct WorkerActivation: Sendable {
     }
 
     /// Of the turn that the worker is in.
-    private var timeout: Duration? {
-        self.sentCount == 0 ? nil : self.linker.link?.code?.timeout.map { .milliseconds($0) }
-    }
+    private var timeout: Duration? { self.sentCount == 0 ? nil : self.linker.timeout }
 
     /// One alarm covers many turns.
     private mutating func setAlarm(in runner: WorkerRunner) {

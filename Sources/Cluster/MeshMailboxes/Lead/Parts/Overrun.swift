@@ -27,7 +27,7 @@ struct Overrun: Sendable {
         guard self.isActive(at: now) else { return false }
         let turns = min(self.turnTimes.last, self.turnTimes.before) * (running + 2)
         let needed = UInt64(clamping: (turns + Self.replyTime).milliseconds)
-        if deadline < wall + needed { self.cutoff = wall + 2 * needed }
+        if deadline < wall + needed { self.cutoff = wall + 3 * needed }
         return deadline < self.cutoff
     }
 }
