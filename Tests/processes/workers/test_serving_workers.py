@@ -29,6 +29,18 @@ work.__name__ = os.environ["MESHNODE_WORKER"]
 mesh.agent(work)
 mesh.run()
 """
+ACTOR = """
+from meshnode import AgentMesh
+
+mesh = AgentMesh()
+
+@mesh.actor("/echoes/{id}")
+class Echo:
+    async def on_receive(self, message):
+        return message
+
+mesh.run()
+"""
 
 
 class Workers(ServingCase):
@@ -63,6 +75,14 @@ class Workers(ServingCase):
         self.assertEqual([self.output(run)["CUDA_VISIBLE_DEVICES"] for run in runs], ["GPU-00000000-fake"] * 3)
         self.wait_ready("elastic", 0)
         self.assertEqual(self.programs(), [])
+
+    def test_a_call_of_an_actor_starts_its_worker(self):
+        env, replicas = {"PYTHONPATH": str(ROOT / "cluster/sdk/python")}, {"min": 0, "max": 1, "cooldown": "1s"}
+        self.deploy("echoes", "Worker", command=[sys.executable, "-c", ACTOR], env=env, replicas=replicas)
+        self.node.wait_until("it registers", lambda: self.node.request("GET", "/v1/actor-types").json["types"])
+        self.wait_ready("echoes", 0)
+        response = self.node.request("POST", "/v1/call/echoes/a", "7", {"Meshnode-Deadline-Ms": "120000"})
+        self.assertEqual(response.json, 7)
 
     def test_a_change_replaces_one_process_at_a_time_and_lets_steps_finish(self):
         self.worker("rolling", replicas={"min": 2})

@@ -1,11 +1,13 @@
 internal import Logging
 internal import MeshAPI
 internal import MeshCore
+internal import MeshPlacement
 internal import Synchronization
 
 /// The actors that the leaders on this node have put aside, because no worker serves them.
 struct UnservedActors: Sendable {
     fileprivate struct Demand: Sendable {
+        var definition: String
         var paths: Set<ActorPath> = []
         var askedAt = ContinuousClock.now
     }
@@ -25,7 +27,8 @@ struct UnservedActors: Sendable {
 extension WorkerHub {
     func noteUnserved(_ path: ActorPath, of actor: ServedActor) {
         let isFirst = self.state.withLock { state in
-            var demand = state.unserved.demands.removeValue(forKey: actor.anyWorker) ?? UnservedActors.Demand()
+            let known = state.unserved.demands.removeValue(forKey: actor.anyWorker)
+            var demand = known ?? UnservedActors.Demand(definition: actor.definition.name)
             let isFirst = demand.paths.isEmpty
             if demand.paths.count < UnservedActors.pathsMax { demand.paths.insert(path) }
             demand.askedAt = .now
@@ -40,11 +43,17 @@ extension WorkerHub {
 
     /// Wakes the actors that wait for a worker, if the roster has changed or one of them has a worker now.
     func wakeUnserved(isRosterNew: Bool) {
+        // Actors whose definition has changed must not keep their former worker running.
+        let outdated = self.state.withLock { $0.unserved.demands.mapValues(\.definition) }.filter { route, name in
+            self.mesh.definition(named: name).flatMap(self.served)?.anyWorker != route
+        }
         let wake = self.state.withLock { state -> (@Sendable () -> Void)? in
             guard isRosterNew || !state.unserved.demands.isEmpty else { return nil }
             let workers = state.table.all.filter { $0.frozen != true }
             let before = state.unserved.demands.filter { .now - $0.value.askedAt < UnservedActors.forgottenAfter }
-            state.unserved.demands = before.filter { !workers.contains(where: $0.key.admits) }
+            state.unserved.demands = before.filter {
+                outdated[$0.key] == nil && !workers.contains(where: $0.key.admits)
+            }
             return isRosterNew || state.unserved.demands.count < before.count ? state.unserved.wake : nil
         }
         wake?()

@@ -37,7 +37,7 @@ import Testing
             .report(TurnReport(Self.id, number: 2, .wantsCommit)), .report(TurnReport(Self.id, number: 2, .notBegun)),
             .report(TurnReport(Self.id, number: 2, .brokenOff)),
             .renewed(Self.id),
-            .missing(Self.id, order: 2), .disowned(Self.id),
+            .missing(Self.id, order: 2), .disowned(Self.id), .waiting(Self.id, reason: "a backlog"),
         ]
     }()
 
