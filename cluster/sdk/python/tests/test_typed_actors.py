@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import contextvars
 import re
 import subprocess
 import sys
@@ -14,6 +15,7 @@ from datetime import date
 from decimal import Decimal
 from pathlib import Path
 from typing import Any, ClassVar, Generic, TypeVar
+from unittest.mock import Mock
 
 import pytest
 from pydantic import BaseModel, Field, SecretStr
@@ -531,6 +533,56 @@ async def test_the_line_that_blocks_the_loop_is_logged(caplog: pytest.LogCapture
     with watching_loop():
         line = block() or sys._getframe().f_lineno  # type: ignore[func-returns-value]
     assert f"{__file__}:{line} has blocked the event loop" in caplog.text
+
+
+async def test_many_short_calls_that_delay_the_loop_are_not_blamed(caplog: pytest.LogCaptureFixture) -> None:
+    async def short() -> None:
+        time.sleep(0.01)
+
+    with watching_loop():
+        await asyncio.gather(*(short() for _ in range(160)))
+    assert "blocked the event loop" not in caplog.text
+
+
+async def test_an_idle_actor_among_many_has_no_task_and_loses_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_activation, "_IDLE_TASKS_MAX", 0)
+    seen = contextvars.ContextVar("seen", default=0)
+
+    class Counting(Account):
+        cached = 0
+
+        @method
+        async def count(self) -> int:
+            self.cached += 10
+            seen.set(seen.get() + 1)
+            return self.cached + seen.get()
+
+    before, turns = asyncio.all_tasks(), Turns(Counting)
+    assert [(await turns.call("count"))["reply"] for _ in range(2)] == [11, 22]
+    assert asyncio.all_tasks() == before
+    turns.activation.stop()
+    assert turns.ended.is_set() and turns.frames.get_nowait()["type"] == "stopped"
+
+
+async def test_a_turn_starts_from_the_state_that_the_one_before_has_read_back(monkeypatch: pytest.MonkeyPatch) -> None:
+    class Rows(BaseModel):
+        rows: list[int] = []
+
+    class Table(Actor[Rows]):
+        @method
+        async def add(self, fails: bool = False) -> list[int]:
+            self.state.rows.append(len(self.state.rows))
+            if fails:
+                raise MeshError("refused", "it fails")
+            return self.state.rows
+
+    turns, model = Turns(Table), Table._actor_class.model
+    await turns.call("add")
+    await turns.call("add")
+    monkeypatch.setattr(model, "parse", parse := Mock(wraps=model.parse))
+    assert (await turns.call("add"))["reply"] == [0, 1, 2] and parse.call_count == 1
+    await turns.call("add", fails=True)
+    assert (await turns.call("add"))["reply"] == [0, 1, 2, 3]
 
 
 async def test_a_turn_is_the_parent_of_the_users_spans() -> None:
