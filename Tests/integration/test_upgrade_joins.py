@@ -28,6 +28,19 @@ class UpgradeJoins(MeshCase):
             response = node.request("POST", "/v1/call/meshnode/counter/joins", '{"add":1}')
             self.assertEqual((response.status, response.json), (200, {"value": count}))
 
+    def test_a_key_with_a_slot_has_one_effect_across_the_upgrade(self) -> None:
+        def add(number: int) -> int:
+            key = {"Idempotency-Key": f"~{'a' * 32}.0.{number}"}
+            return alpha.request("POST", "/v1/call/meshnode/counter/slot", '{"add":1}', key).json["value"]
+
+        self.mesh.binary = self.old
+        alpha = self.mesh.create("alpha")
+        self.assertEqual([add(1), add(2)], [1, 2])
+        self.assertEqual(alpha.stop(), 0)
+        self.mesh.binary = self.new
+        wait_format(alpha.start())
+        self.assertEqual([add(2), add(3), add(3), add(1), add(4)], [2, 3, 3, 1, 4])
+
     def test_the_old_program_is_refused_once_every_member_is_upgraded(self) -> None:
         self.mesh.binary = self.old
         alpha = self.mesh.create("alpha")

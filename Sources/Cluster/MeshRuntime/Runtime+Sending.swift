@@ -48,6 +48,12 @@ extension Runtime {
         let methods = kind == .ask ? self.partitions.hosted.kinds.methods(at: message.path) : nil
         // A read stores nothing, so there is nothing that its key could find again.
         if methods?.role(of: envelope) == .read { envelope.message.idempotency = nil }
+        // The key for a system actor may be a user's key for something else, such as a signal.
+        if let key = message.idempotencyKey, let slot = KeySlot(key: key, path: message.path),
+            self.installed.kind(at: message.path) == nil
+        {
+            envelope.assign(slot, isSupported: self.supports(.currentFormats))
+        }
         let letter = Letter(message.path, envelope, notBefore: self.wallClock(after: message.delay))
         let answer = await self.deliver(letter, message.delivery == .ephemeral ? .ephemeral : .durable, want, deadline)
         guard let visible = methods?.visibleID(of: envelope), visible != id, case .outcome(_, let outcome) = answer

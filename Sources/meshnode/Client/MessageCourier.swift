@@ -121,7 +121,7 @@ struct MessageCourier {
                     told.hint = "pass your own --idempotency-key to retry safely; the message then takes effect once"
                 }
             }
-            if fate != .refused, let key = self.key {
+            if fate != .refused, told.code != .conflict, let key = self.key {
                 let repetition = "retry with --idempotency-key \(key); the message takes effect once"
                 told.hint = told.hint.isEmpty ? repetition : "\(told.hint); \(repetition)"
             }

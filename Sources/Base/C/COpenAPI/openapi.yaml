@@ -3597,7 +3597,9 @@ components:
       name: Idempotency-Key
       in: header
       schema: {type: string, pattern: '^[ -~]{1,128}$'}
-      description: Requests with the same key take effect once.
+      description: >-
+        Requests with the same key take effect once. In a call or a send to an actor, a key of the form
+        `~CLIENT.SLOT.NUMBER` replaces the keys of that slot with lower numbers, which then get 409.
     Delivery:
       name: Meshnode-Delivery
       in: header

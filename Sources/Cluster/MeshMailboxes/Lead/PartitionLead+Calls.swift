@@ -12,18 +12,18 @@ extension PartitionLead {
             && arrival.byteCount <= self.limits.earlyCallBytesMax
     }
 
-    /// Decides whether a new message may run before it is stored. A repeat must not, and only the disk has the keys.
+    /// Decides whether a new message may run before it is stored. A repeat must not.
     mutating func holdOrStore(
         _ arrival: Arrival, _ slot: LeadSlot, over state: PartitionState, at now: Instant, into effects: inout Effects
     ) {
         let path = arrival.letter.path
-        let key = arrival.letter.envelope.message.idempotency
         guard self.mayRunAtOnce(arrival, slot, isIdle: slot.tail.next(in: state.actor(path)) == nil),
-            state.isNext(arrival.session), key.map(state.hasInMemory) != true
+            state.isNext(arrival.session), let reads = state.readsToProveNew(arrival.letter.envelope)
         else { return self.storeCalls(of: path, slot) }
-        if let key {
-            let read = StateRead.key(PartitionKeys.idempotencyKey(key))
-            self.questions.read([read], for: .key(key, path), isOfDisk: true, into: &effects)
+        if !reads.isEmpty {
+            self.questions.read(reads, for: .key(arrival.letter), isOfDisk: true, into: &effects)
+        } else if let key = arrival.letter.envelope.message.idempotency {
+            self.intake.noteNew(key)
         }
         if slot.arrivals.count == 1, !slot.running.hasUnstored { slot.storeAt = now + self.limits.unstoredMax }
         guard !slot.isInStoreQueue else { return }
@@ -31,9 +31,10 @@ extension PartitionLead {
         self.unstored.add(path, due: slot.storeAt)
     }
 
-    mutating func lookedUp(_ key: Fingerprint, of path: ActorPath, isKnown: Bool) {
-        guard let slot = self.slots[path] else { return }
-        var isKnown = isKnown
+    mutating func lookedUp(_ letter: Letter, _ answers: [[StorageEntry]], over state: PartitionState) {
+        let path = letter.path
+        guard let slot = self.slots[path], let key = letter.envelope.message.idempotency else { return }
+        var isKnown = answers.isEmpty || answers.joined().contains { state.isRepeat(letter.envelope, by: $0.value) }
         if self.limits.planted(.knownKeyRunsEarly) { isKnown = false }
         if isKnown {
             self.storeCalls(of: path, slot)
@@ -86,6 +87,26 @@ extension PartitionState {
         request.map { self.sessions[$0.session]?.highest == $0.number &- 1 } ?? true
     }
 
-    /// The disk may be out of date about this key.
-    fileprivate func hasInMemory(_ key: Fingerprint) -> Bool { self.buffer.knows(PartitionKeys.idempotencyKey(key)) }
+    /// The records on the disk that could show the message to be a repeat. Nil if memory says that it may be one.
+    fileprivate func readsToProveNew(_ envelope: Envelope) -> [StateRead]? {
+        guard let key = envelope.message.idempotency else { return [] }
+        guard !self.requiresSlot(envelope) else { return nil }
+        var reads: [StateRead] = []
+        if let slot = envelope.slot {
+            let stored = PartitionKeys.idempotencyKey(slot.record)
+            switch self.buffer.knows(stored) ? .some(self.buffer[stored]) : self.recall(slot) {
+            case .some(let record?): if self.isRepeat(envelope, by: record) { return nil }
+            case .some(nil): break
+            case .none: reads.append(.key(stored))
+            }
+            guard self.hasKeysFromBeforeSlots else { return reads }
+        }
+        let stored = PartitionKeys.idempotencyKey(key)
+        // The disk may be out of date about a key that the buffer has.
+        return self.buffer.knows(stored) ? nil : reads + [.key(stored)]
+    }
+
+    fileprivate func isRepeat(_ envelope: Envelope, by record: [UInt8]) -> Bool {
+        (try? IdempotencyRecord(decoding: record)).map { self.isTaken($0, for: envelope.slot) } ?? true
+    }
 }

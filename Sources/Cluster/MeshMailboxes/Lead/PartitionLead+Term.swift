@@ -134,7 +134,7 @@ extension PartitionLead {
         case .keys(let refused):
             self.callers.lookedUp(refused, answers, over: state, beside: self.intake, into: &effects)
             self.lookUpRefused(into: &effects)
-        case .key(let key, let path): self.lookedUp(key, of: path, isKnown: answers.first?.isEmpty != true)
+        case .key(let letter): self.lookedUp(letter, answers, over: state)
         case nil: break
         }
     }

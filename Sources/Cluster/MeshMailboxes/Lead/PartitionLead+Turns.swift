@@ -226,7 +226,7 @@ extension MailboxTail.Waiting {
     func consumption(_ outcome: Outcome?) -> Consumption {
         Consumption(
             offset: self.offset, byteCount: self.byteCount, id: self.envelope.message.id,
-            key: self.envelope.message.idempotency, outcome: outcome)
+            key: self.envelope.recordKey, outcome: outcome)
     }
 }
 

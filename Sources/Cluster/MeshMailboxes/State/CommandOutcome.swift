@@ -87,6 +87,10 @@ public enum EnqueueOutcome: Hashable, Sendable {
     case outOfOrder(expected: UInt64)
     /// The table of idempotency keys is full: the one limit that only applying knows exactly.
     case keyTableFull
+    /// The key's slot stands for a later message, so this one is a late copy. Not applied.
+    case slotReused
+    /// See `MeshError.slotRequired`. Not applied.
+    case slotRequired
 }
 
 public enum GrantOutcome: Hashable, Sendable {

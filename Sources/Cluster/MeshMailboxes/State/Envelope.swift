@@ -53,6 +53,10 @@ public struct Envelope: Hashable, Sendable {
     /// W3C trace context of the sender; empty if it has none.
     public var trace: String
     public var callbacks: Callbacks?
+    /// The slot that its idempotency key names. It waits for the version gate.
+    public internal(set) var slot: KeySlot?
+    /// The slot before that gate. Only the message's router uses it, and it is never encoded.
+    var withheldSlot: KeySlot?
 
     public static let traceBytesMax = 255
     public static let referenceBytesMax = 255

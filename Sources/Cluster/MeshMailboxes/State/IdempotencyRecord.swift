@@ -3,12 +3,27 @@ public import MeshCore
 
 /// What an idempotency key stands for.
 public struct IdempotencyRecord: Hashable, Sendable {
+    /// What the record of a slot has besides.
+    struct Slot: Hashable, Sendable {
+        static let byteCount = 8 + 16 + 8 + 1
+
+        /// The highest number.
+        var number: UInt64
+        /// The fingerprint of that number's whole key and of its actor's path.
+        var key: Fingerprint
+        /// The log time from which a use moves the slot to a new page.
+        var renewAt: UInt64
+        /// The message has ended without an effect, so its number may come again.
+        var isFree = false
+    }
+
     public var body: Fingerprint
     public var id: MessageID
     /// Number of the page in which the key stands.
     public var page: UInt64
     /// Nil while the message waits.
     public var outcome: Outcome?
+    var slot: Slot?
 
     public init(body: Fingerprint, id: MessageID, page: UInt64, outcome: Outcome? = nil) {
         self.body = body
@@ -23,6 +38,12 @@ public struct IdempotencyRecord: Hashable, Sendable {
         writer.write(self.id)
         writer.write(self.page)
         writer.write(self.outcome)
+        if let slot = self.slot {
+            writer.write(slot.number)
+            writer.write(slot.key)
+            writer.write(slot.renewAt)
+            writer.write((slot.isFree ? 1 : 0) as UInt8)
+        }
         return writer.bytes
     }
 
@@ -32,12 +53,31 @@ public struct IdempotencyRecord: Hashable, Sendable {
         self.id = try reader.messageID()
         self.page = try reader.read()
         self.outcome = try reader.optionalOutcome()
+        if reader.remaining == Slot.byteCount {
+            self.slot = Slot(
+                number: try reader.read(), key: try reader.fingerprint(), renewAt: try reader.read(),
+                isFree: try reader.flag())
+        }
         try reader.end()
     }
+
+    /// Whether a message that finds this record is no new one.
+    func covers(_ slot: KeySlot?) -> Bool {
+        guard let own = self.slot, let slot else { return true }
+        return slot.number < own.number || slot.number == own.number && !own.isFree
+    }
+
+    /// The answer to a message that this record covers, if it is not the record's own message.
+    func mismatch(key: Fingerprint?, body: Fingerprint) -> EnqueueOutcome? {
+        if let slot = self.slot, slot.key != key { return .slotReused }
+        return self.body == body ? nil : .conflict(with: self.id)
+    }
+
+    func isDueForRenewal(at logTime: UInt64) -> Bool { self.slot.map { $0.renewAt <= logTime } ?? false }
 }
 
-/// The keys that one entry brought. All are kept equally long, so pages are forgotten in the order of their numbers. No key
-/// is in two of them: it leaves its page when it is free before its time.
+/// The keys that one entry brought. Pages are forgotten in the order of their numbers. No key is in two of them: it
+/// leaves its page when it is free before its time, or when its slot is renewed.
 struct IdempotencyPage: Hashable, Sendable {
     /// Log time.
     var expires: UInt64

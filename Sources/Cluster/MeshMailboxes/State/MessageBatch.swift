@@ -42,7 +42,7 @@ extension Envelope {
         let bodies = self.message.body
         var each = self
         each.kind = .tell
-        each.message.idempotency = nil
+        (each.message.idempotency, each.slot) = (nil, nil)
         each.message.body = []
         let emptyByteCount = each.encodedByteCount
         var records: [[UInt8]] = []

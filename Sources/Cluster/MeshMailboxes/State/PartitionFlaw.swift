@@ -13,6 +13,16 @@ public enum PartitionFlaw: String, Sendable, CaseIterable {
     case sessionsForgotten
     /// Idempotency keys on the disk are not looked at.
     case keysForgotten
+    /// A message with a lower number than its slot's counts as new.
+    case lateCopyTaken
+    /// The outcome of an earlier message goes into the record of its slot's latest one.
+    case slotOverwritten
+    /// A replica that has restarted takes the slots on its disk for unused.
+    case slotsForgotten
+    /// A message with a slot is not compared with the keys from before the version gate.
+    case keysBeforeSlotsIgnored
+    /// A message whose router had not heard of the version gate is not compared with its slot.
+    case slotNotRequired
     /// A turn that is refused has used up numbers of the outbox.
     case numbersBeforeApply
     /// What was delivered before is taken again.

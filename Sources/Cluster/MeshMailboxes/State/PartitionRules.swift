@@ -6,6 +6,8 @@ public struct PartitionRules: Sendable {
     /// Log time, in milliseconds, for which an idempotency key is remembered: always, and while there is room.
     public var keyRetentionMin: UInt64 = 3_600_000
     public var keyRetention: UInt64 = 24 * 3_600_000
+    /// Log time, in milliseconds, after which a slot in use moves to a new page. Its page is kept longer by as much.
+    public var slotRenewal: UInt64 = 3_600_000
     public var keysMax: UInt64 = 1 << 20
     /// Log time, in milliseconds, for which a session is remembered at least after its last use.
     public var sessionRetention: UInt64 = 3_600_000
@@ -26,9 +28,10 @@ public struct PartitionRules: Sendable {
     public var pagesPerEntry = 2
     public var sessionsPerEntry = 8
 
-    /// These two concern the memory of one replica only. A node has up to 256 replicas, and every run is an actor.
+    /// These concern the memory of one replica only. A node has up to 256 replicas, and every run is an actor.
     public var idleActorsInMemory = 256
     public var recentOutcomeBytes = 1 << 20
+    public var slotBytesInMemory = 512 << 10
 
     /// For tests only.
     public var planted = Planted<PartitionFlaw>()

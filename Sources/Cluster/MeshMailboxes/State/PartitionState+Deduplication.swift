@@ -27,7 +27,7 @@ extension PartitionState {
     /// for keys are remembered longer than sessions.
     private func repeated(_ enqueue: Enqueue) -> EnqueueOutcome {
         let message = enqueue.letter.envelope.message
-        if let key = message.idempotency { return self.known(key, enqueue) ?? .keyTableFull }
+        if let key = enqueue.letter.envelope.recordKey { return self.known(key, enqueue) ?? .keyTableFull }
         return .duplicate(of: message.id, self.recent[message.id].map { .finished($0) } ?? .unknown)
     }
 
@@ -37,26 +37,29 @@ extension PartitionState {
     mutating func claim(
         _ key: Fingerprint, for enqueue: Enqueue, of entry: inout AppliedEntry
     ) -> EnqueueOutcome? {
+        if let slot = enqueue.letter.envelope.slot { return self.claim(slot, under: key, for: enqueue, of: &entry) }
         if let known = self.known(key, enqueue) { return known }
+        if self.requiresSlot(enqueue.letter.envelope) { return .slotRequired }
         guard self.totals.idempotencyKeys < self.rules.keysMax else { return .keyTableFull }
         self.totals.idempotencyKeys += 1
         entry.newKeys.append(key)
         let record = IdempotencyRecord(
             body: self.body(of: enqueue), id: enqueue.letter.envelope.message.id, page: self.totals.nextKeyPage)
-        self.buffer.put(PartitionKeys.idempotencyKey(key), record.encoded())
+        self.store(record, under: key)
         return nil
     }
 
-    private func known(_ key: Fingerprint, _ enqueue: Enqueue) -> EnqueueOutcome? {
+    func known(_ key: Fingerprint, _ enqueue: Enqueue) -> EnqueueOutcome? {
         guard let record = self.idempotencyRecord(key) else { return nil }
-        guard record.body == self.body(of: enqueue) else { return .conflict(with: record.id) }
+        let message = enqueue.letter.envelope.message
+        if let mismatch = record.mismatch(key: message.idempotency, body: self.body(of: enqueue)) { return mismatch }
         if self.longReplies.contains(key), let reply = self.buffer[PartitionKeys.longReply(key)] {
             return .duplicate(of: record.id, .finished(.reply(reply)))
         }
         return .duplicate(of: record.id, record.outcome.map { .finished($0) } ?? .waiting)
     }
 
-    private func body(of enqueue: Enqueue) -> Fingerprint {
+    func body(of enqueue: Enqueue) -> Fingerprint {
         guard let body = enqueue.bodyFingerprint else {
             preconditionFailure("a message with an idempotency key and without a fingerprint of its body")
         }
@@ -65,8 +68,11 @@ extension PartitionState {
 
     /// What the message ended with is what repeats are told from now on.
     mutating func keep(_ outcome: MeshCore.Outcome, of id: MessageID, under key: Fingerprint) {
-        // A message may wait longer than its key is remembered.
-        guard var record = self.idempotencyRecord(key), record.id == id else { return }
+        guard var record = self.idempotencyRecord(key) else { return }
+        // A message may wait longer than its key is remembered, and a sent one while its slot moves on.
+        var isLatest = record.id == id
+        if self.rules.planted(.slotOverwritten) { isLatest = true }
+        guard isLatest else { return }
         record.outcome = outcome
         self.forgetLongReply(of: key)
         if case .reply(let body) = outcome, body.count > self.rules.keptReplyBytesMax {
@@ -78,7 +84,13 @@ extension PartitionState {
                         + "has given way to newer replies",
                     accepted: .yes))
         }
-        self.buffer.put(PartitionKeys.idempotencyKey(key), record.encoded())
+        self.store(record, under: key)
+    }
+
+    mutating func store(_ record: IdempotencyRecord, under key: Fingerprint) {
+        let bytes = record.encoded()
+        self.buffer.put(PartitionKeys.idempotencyKey(key), bytes)
+        if record.slot != nil { self.slotMemory.wrote(bytes, under: key) }
     }
 
     private mutating func keepLongReply(_ reply: [UInt8], under key: Fingerprint) {
@@ -93,7 +105,7 @@ extension PartitionState {
         }
     }
 
-    private mutating func forgetLongReply(of key: Fingerprint) {
+    mutating func forgetLongReply(of key: Fingerprint) {
         guard let number = self.longReplies.remove(key) else { return }
         self.buffer.delete(PartitionKeys.longReplyIndex(number))
         self.buffer.delete(PartitionKeys.longReply(key))
@@ -101,18 +113,27 @@ extension PartitionState {
 
     /// Its message was never tried, so the next one with this key is no repeat.
     mutating func free(_ key: Fingerprint, of id: MessageID, entry: inout AppliedEntry) {
-        guard let record = self.idempotencyRecord(key), record.id == id else { return }
-        self.buffer.delete(PartitionKeys.idempotencyKey(key))
+        guard var record = self.idempotencyRecord(key), record.id == id else { return }
         self.forgetLongReply(of: key)
+        guard record.slot == nil else {
+            // The record still refuses the numbers before this one.
+            record.slot?.isFree = true
+            return self.store(record, under: key)
+        }
+        self.buffer.delete(PartitionKeys.idempotencyKey(key))
         self.totals.idempotencyKeys -= 1
-        if record.page == self.totals.nextKeyPage { return entry.newKeys.removeAll { $0 == key } }
-        // A damaged record may name a page that does not exist.
-        guard var page: IdempotencyPage = self.buffer.record(PartitionKeys.keyPage(record.page)) else { return }
-        page.keys.removeAll { $0 == key }
-        self.buffer.put(PartitionKeys.keyPage(record.page), page.encoded())
+        self.unlist(key, from: record.page, entry: &entry)
     }
 
-    private func idempotencyRecord(_ key: Fingerprint) -> IdempotencyRecord? {
+    mutating func unlist(_ key: Fingerprint, from number: UInt64, entry: inout AppliedEntry) {
+        if number == self.totals.nextKeyPage { return entry.newKeys.removeAll { $0 == key } }
+        // A damaged record may name a page that does not exist.
+        guard var page: IdempotencyPage = self.buffer.record(PartitionKeys.keyPage(number)) else { return }
+        page.keys.removeAll { $0 == key }
+        self.buffer.put(PartitionKeys.keyPage(number), page.encoded())
+    }
+
+    func idempotencyRecord(_ key: Fingerprint) -> IdempotencyRecord? {
         self.buffer.record(PartitionKeys.idempotencyKey(key))
     }
 
@@ -133,6 +154,7 @@ extension PartitionState {
             for key in page.keys {
                 self.buffer.delete(PartitionKeys.idempotencyKey(key))
                 self.forgetLongReply(of: key)
+                self.slotMemory.forget(key)
             }
             self.buffer.delete(PartitionKeys.keyPage(self.totals.firstKeyPage))
             self.totals.idempotencyKeys -= UInt64(page.keys.count)
@@ -148,7 +170,8 @@ extension PartitionState {
     /// The keys that an entry brought are forgotten together.
     mutating func keepKeys(of entry: AppliedEntry) {
         guard !entry.newKeys.isEmpty else { return }
-        let page = IdempotencyPage(expires: self.totals.logTime + self.rules.keyRetention, keys: entry.newKeys)
+        let retention = self.rules.keyRetention + (entry.hasSlots ? self.rules.slotRenewal : 0)
+        let page = IdempotencyPage(expires: self.totals.logTime + retention, keys: entry.newKeys)
         self.buffer.put(PartitionKeys.keyPage(self.totals.nextKeyPage), page.encoded())
         self.totals.nextKeyPage += 1
     }

@@ -15,7 +15,7 @@ extension PartitionState {
         case .queued(let offset, nil): return (.accepted(offset), nil)
         case .queued(let offset, let byteCount?):
             let consumption = Consumption(
-                offset: offset, byteCount: UInt32(byteCount), id: message.id, key: message.idempotency)
+                offset: offset, byteCount: UInt32(byteCount), id: message.id, key: enqueue.letter.envelope.recordKey)
             return (.accepted(offset), consumption)
         case .delayed: return (.delayed, nil)
         case .delayedBefore: return (.duplicate(of: message.id, .waiting), nil)

@@ -10,7 +10,7 @@ extension PartitionState {
     }
 
     public mutating func missing(for entries: [LogEntry]) -> [[UInt8]] {
-        var needs = Needs(partition: self.partition)
+        var needs = Needs(partition: self.partition, hasKeysFromBeforeSlots: self.hasKeysFromBeforeSlots)
         var elapsed: UInt64 = 0
         var (batches, commands) = (0, 0)
         for entry in entries where entry.kind == .command {
@@ -23,6 +23,7 @@ extension PartitionState {
         // Each of them may bring a key.
         let haste = self.rules.haste(withKeys: self.totals.idempotencyKeys + UInt64(commands))
         self.addPages(afterEntries: batches, elapsed: elapsed + haste, to: &needs)
+        self.addSlots(elapsed: elapsed, to: &needs)
         // In which page a key stands is told by its record: that is read first, and then this is asked again.
         for key in needs.freed where self.buffer.knows(key) {
             if let record: IdempotencyRecord = self.buffer.record(key) {
@@ -32,6 +33,25 @@ extension PartitionState {
         for key in needs.claimed where self.longReplies.contains(key) { needs.add(PartitionKeys.longReply(key)) }
         return needs.paths.filter { !self.actors.contains($0) }.map { PartitionKeys.actor($0, isBusy: false) }
             + needs.keys.filter { !self.buffer.knows($0) }
+    }
+
+    /// Takes the records of slots from memory where it can, and adds what they tell of.
+    private mutating func addSlots(elapsed: UInt64, to needs: inout Needs) {
+        for key in needs.consumed {
+            guard let record = self.slotMemory[key] else { continue }
+            self.buffer.learn(PartitionKeys.idempotencyKey(key), record)
+        }
+        var logTime = self.totals.logTime + elapsed
+        if self.rules.planted(.timeJumps) { logTime = .max }
+        for slot in needs.slots {
+            let key = PartitionKeys.idempotencyKey(slot.record)
+            if let stored = self.recall(slot) { self.buffer.learn(key, stored) }
+            guard self.buffer.knows(key), let record: IdempotencyRecord = self.buffer.record(key) else { continue }
+            if record.isDueForRenewal(at: logTime) { needs.add(PartitionKeys.keyPage(record.page)) }
+            if record.covers(slot), self.longReplies.contains(slot.record) {
+                needs.add(PartitionKeys.longReply(slot.record))
+            }
+        }
     }
 
     /// Pages of idempotency keys that these entries may forget.
@@ -59,7 +79,10 @@ extension PartitionState {
             let record = try ActorRecord(decoding: value)
             guard record.isBusy else { throw WireError(.invalidValue, at: 0) }
             self.actors.learn(try PartitionKeys.actor(of: key), record, isBusy: true)
-        case (.totals, let value?): self.totals = try PartitionTotals(decoding: value)
+        case (.totals, let value?):
+            self.totals = try PartitionTotals(decoding: value)
+            if self.rules.planted(.slotsForgotten) { return }
+            if self.totals.firstSlotPage != nil { self.slotMemory.resume(atPage: self.totals.nextKeyPage) }
         case (.session, let value?):
             self.sessions.learn(
                 try key.afterKind { reader throws(WireError) in try reader.sessionID() }, try .init(decoding: value))
@@ -136,19 +159,26 @@ extension [UInt8] {
 /// What commands cannot be judged without. It must name all that applying asks for: asking for more is a failed precondition.
 private struct Needs {
     let partition: Partition
+    let hasKeysFromBeforeSlots: Bool
     private(set) var paths: [ActorPath] = []
     private(set) var keys: [[UInt8]] = []
     /// Those of idempotency keys that are free before their time.
     private(set) var freed: [[UInt8]] = []
     /// The idempotency keys of new messages.
     private(set) var claimed: [Fingerprint] = []
+    private(set) var slots: [KeySlot] = []
+    /// The keys and slots of messages that end.
+    private(set) var consumed: [Fingerprint] = []
     /// Only past a few: most entries are about one actor, and a set has its price.
     private var seenPaths: Set<ActorPath> = []
     private var seenKeys: Set<ByteKey> = []
 
     private static var few: Int { 8 }
 
-    init(partition: Partition) { self.partition = partition }
+    init(partition: Partition, hasKeysFromBeforeSlots: Bool) {
+        self.partition = partition
+        self.hasKeysFromBeforeSlots = hasKeysFromBeforeSlots
+    }
 
     mutating func add(_ path: ActorPath) {
         if self.paths.count < Self.few {
@@ -203,6 +233,11 @@ private struct Needs {
     private mutating func add(_ enqueue: Enqueue) {
         self.add(enqueue.letter)
         guard let key = enqueue.letter.envelope.message.idempotency else { return }
+        if let slot = enqueue.letter.envelope.slot {
+            self.add(PartitionKeys.idempotencyKey(slot.record))
+            self.slots.append(slot)
+            guard self.hasKeysFromBeforeSlots else { return }
+        }
         self.add(PartitionKeys.idempotencyKey(key))
         self.claimed.append(key)
     }
@@ -218,7 +253,9 @@ private struct Needs {
     }
 
     private mutating func add(_ consumption: Consumption) {
-        if let key = consumption.key { self.add(PartitionKeys.idempotencyKey(key)) }
+        guard let key = consumption.key else { return }
+        self.add(PartitionKeys.idempotencyKey(key))
+        self.consumed.append(key)
     }
 
     private mutating func add(_ turn: Turn) {

@@ -20,6 +20,7 @@ public struct PartitionState: ReplicatedState {
     var deadLetters = DeadLetterTable()
     var longReplies = LongReplyTable()
     var recent: RecentOutcomes
+    var slotMemory: SlotMemory
     var buffer = WriteBuffer()
     /// When the first page of idempotency keys is due to be forgotten; nil if that was not read yet.
     var firstPageExpires: UInt64?
@@ -35,6 +36,7 @@ public struct PartitionState: ReplicatedState {
         self.rules = rules
         self.actors = ActorTable(idleMax: rules.idleActorsInMemory)
         self.recent = RecentOutcomes(bytesMax: rules.recentOutcomeBytes)
+        self.slotMemory = SlotMemory(bytesMax: rules.slotBytesInMemory)
     }
 
     // MARK: What the leader looks at
@@ -68,6 +70,7 @@ public struct PartitionState: ReplicatedState {
     public mutating func apply(_ entries: [LogEntry], into batch: inout StateBatch) -> [EntryOutcome] {
         let outcomes = entries.map { self.apply($0) }
         self.buffer.forgetLearned()
+        self.slotMemory.age(by: self.totals)
         return outcomes
     }
 
@@ -184,6 +187,7 @@ struct AppliedEntry {
     var armed: [ArmedTimer] = []
     /// Idempotency keys that it brought.
     var newKeys: [Fingerprint] = []
+    var hasSlots = false
 
     var token: FencingToken { FencingToken(incarnation: self.incarnation, index: self.index) }
 }

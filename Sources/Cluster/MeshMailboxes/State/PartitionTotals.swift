@@ -17,6 +17,8 @@ public struct PartitionTotals: Hashable, Sendable {
     /// Pages of idempotency keys that are not forgotten: `firstKeyPage ..< nextKeyPage`.
     var firstKeyPage: UInt64 = 0
     var nextKeyPage: UInt64 = 0
+    /// The pages from here on were begun after the first message with a slot. Nil until that message.
+    var firstSlotPage: UInt64?
     var nextDeadLetter: UInt64 = 1
     /// No mailbox that was forgotten had a number from here on; a new one begins here, so that no offset ever names two
     /// messages of one actor.
@@ -32,7 +34,7 @@ extension PartitionTotals {
     private static let formatVersion: UInt8 = 1
 
     func encoded() -> [UInt8] {
-        var writer = WireWriter(capacity: 1 + 11 * 8)
+        var writer = WireWriter(capacity: 1 + 12 * 8)
         writer.write(Self.formatVersion)
         for field in [
             self.applied, self.logTime, self.messages, self.messageBytes, self.timers, self.timerBytes,
@@ -40,6 +42,7 @@ extension PartitionTotals {
         ] {
             writer.write(field)
         }
+        if let page = self.firstSlotPage { writer.write(page) }
         return writer.bytes
     }
 
@@ -57,6 +60,7 @@ extension PartitionTotals {
         self.nextKeyPage = try reader.read()
         self.nextDeadLetter = try reader.read()
         self.mailboxFloor = try reader.read()
+        if reader.remaining == 8 { self.firstSlotPage = try reader.read(UInt64.self) }
         guard self.firstKeyPage <= self.nextKeyPage, self.mailboxFloor <= MailboxOffset.storedNumberMax else {
             throw WireError(.invalidValue, at: 0)
         }

@@ -64,7 +64,7 @@ public struct Consumption: Hashable, Sendable {
     /// The size of the message's stored record.
     public var byteCount: UInt32
     public var id: MessageID
-    /// Its idempotency key.
+    /// Its idempotency key, or the slot that the key names.
     public var key: Fingerprint?
     /// What its sender is told; nil if nobody asked.
     public var outcome: Outcome?

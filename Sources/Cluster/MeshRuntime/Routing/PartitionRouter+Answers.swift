@@ -185,6 +185,7 @@ extension PartitionRouter {
         case .unknown: pending.isUnknown = true
         case .no: break
         }
+        if error == .slotRequired { pending.letter.revealSlot() }
         // Such an error concerns the leader, not the message, and a retry may reach a different leader.
         let isPassing = error.code == .unavailable && error.retryAfter != nil
         let mayRepeat = error.accepted == .no || pending.isRepeatable

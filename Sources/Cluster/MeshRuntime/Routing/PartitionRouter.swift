@@ -83,6 +83,8 @@ public struct PartitionRouter {
     /// A request until its end. An object, since it changes several times, and is larger than what changes.
     final class Pending {
         let request: Request
+        /// The request's letter, as the next try carries it.
+        var letter: Letter
         /// Where it stands in a session, once it was sent.
         var place: Enqueue.Request?
         /// The session waits for what becomes of it.
@@ -107,10 +109,14 @@ public struct PartitionRouter {
         var hops = 0
         var timeouts = 0
 
-        init(_ request: Request) { self.request = request }
+        init(_ request: Request) {
+            self.request = request
+            self.letter = request.letter
+            self.letter.markWithheldSlot()
+        }
 
         var number: UInt64 { self.request.number }
-        var id: MessageID { self.request.letter.envelope.message.id }
+        var id: MessageID { self.letter.envelope.message.id }
         var path: ActorPath { self.request.letter.path }
         var wantsOutcome: Bool { self.request.letter.envelope.kind == .ask }
         var needsSession: Bool {
@@ -296,12 +302,12 @@ public struct PartitionRouter {
                 .submit(
                     .message(
                         MessageRequest(
-                            requester: Requester(node: nil, number: id), letter: pending.request.letter,
+                            requester: Requester(node: nil, number: id), letter: pending.letter,
                             session: pending.place, delivery: pending.request.delivery, isRetry: pending.isRetry,
                             isSentAsRead: pending.request.isMethodRead, waitLimit: waitLimit)), partition))
         } else {
             let ask = PartitionFrame.Ask(
-                pending.request.letter, session: pending.place, delivery: pending.request.delivery,
+                pending.letter, session: pending.place, delivery: pending.request.delivery,
                 isRetry: pending.isRetry, isSentAsRead: pending.request.isMethodRead, waitLimit: waitLimit)
             let frame = PartitionFrame.message(ask, partition)
             effects.append(.send(relay == nil ? frame : .relay(frame), number: id, to: node))

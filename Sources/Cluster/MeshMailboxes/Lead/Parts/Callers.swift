@@ -108,6 +108,14 @@ struct Callers {
                 .conflict, "this idempotency key was used at \(path) with another body",
                 hint: "use a new key for a new message")
             self.reject(id, error, into: &effects)
+        case .slotReused:
+            let error = MeshError(
+                .conflict,
+                "the slot of this idempotency key has been used for another message, so its outcome is no longer kept",
+                hint: "use a new key for a new message; keys of the form ~CLIENT.SLOT.NUMBER belong to one client",
+                accepted: .unknown)
+            self.reject(id, error, into: &effects)
+        case .slotRequired: self.reject(id, .slotRequired, into: &effects)
         case .sessionExpired: self.answerAll(id, .sessionExpired(id), into: &effects)
         case .outOfOrder(let expected): self.answerAll(id, .outOfOrder(id, expected: expected), into: &effects)
         case .keyTableFull:
@@ -188,7 +196,8 @@ struct Callers {
         self.mayTakeEffect(message.id)
         self.refused.append(
             RefusedRequest(
-                id: message.id, path: letter.path, key: key, body: Fingerprint(of: message.body), error: error))
+                id: message.id, path: letter.path, key: key, slot: letter.envelope.slot,
+                body: Fingerprint(of: message.body), error: error))
     }
 
     /// Returns the refused messages to look up now. There is one lookup at a time, so that refused messages cannot keep
@@ -210,7 +219,7 @@ struct Callers {
         into effects: inout Effects
     ) {
         self.isLookingUp = false
-        for (request, record) in zip(refused, RefusedRequest.records(in: answers)) {
+        for (request, record) in zip(refused, RefusedRequest.records(of: refused, in: answers)) {
             if let known = record.flatMap({ request.verdict(by: $0, over: state) }) {
                 self.answer(request.id, at: request.path, known, over: state, into: &effects)
             } else {

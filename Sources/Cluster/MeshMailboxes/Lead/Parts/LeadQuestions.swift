@@ -12,7 +12,7 @@ struct LeadQuestions: Sendable {
         case erasure(ActorPath)
         case keys([RefusedRequest])
         /// The key of a call that may run before it is stored.
-        case key(Fingerprint, ActorPath)
+        case key(Letter)
     }
 
     private var lastNumber: UInt64

@@ -8,20 +8,30 @@ struct RefusedRequest: Sendable {
     var id: MessageID
     var path: ActorPath
     var key: Fingerprint
+    var slot: KeySlot?
     var body: Fingerprint
     var error: MeshError
 
+    /// A message with a slot may have been stored under its key, before the version gate.
+    private var recordKeys: [Fingerprint] { [self.key] + (self.slot.map { [$0.record] } ?? []) }
+
     /// Reads the record and the long reply of each key.
     static func reads(for requests: [RefusedRequest]) -> [StateRead] {
-        requests.flatMap { [.key(PartitionKeys.idempotencyKey($0.key)), .key(PartitionKeys.longReply($0.key))] }
+        requests.flatMap(\.recordKeys).flatMap {
+            [StateRead.key(PartitionKeys.idempotencyKey($0)), .key(PartitionKeys.longReply($0))]
+        }
     }
 
-    /// Decodes the answers of `reads(for:)`.
-    static func records(in answers: [[StorageEntry]]) -> [IdempotencyRecord?] {
-        (0..<answers.count / 2).map { place in
-            var record = answers[2 * place].first.flatMap { try? IdempotencyRecord(decoding: $0.value) }
-            if let reply = answers[2 * place + 1].first { record?.outcome = .reply(reply.value) }
-            return record
+    /// Decodes the answers of `reads(for:)` into the record that covers each request.
+    static func records(of requests: [RefusedRequest], in answers: [[StorageEntry]]) -> [IdempotencyRecord?] {
+        var answers = answers[...]
+        return requests.map { request in
+            let records = request.recordKeys.compactMap { _ -> IdempotencyRecord? in
+                var record = answers.popFirst()?.first.flatMap { try? IdempotencyRecord(decoding: $0.value) }
+                if let reply = answers.popFirst()?.first { record?.outcome = .reply(reply.value) }
+                return record
+            }
+            return records.first { $0.covers(request.slot) }
         }
     }
 
@@ -29,7 +39,7 @@ struct RefusedRequest: Sendable {
     func verdict(by record: IdempotencyRecord, over state: PartitionState) -> EnqueueOutcome? {
         let outcome = record.outcome ?? state.outcome(of: record.id)
         if record.outcome == nil, case .failed(let error) = outcome, error.code == .deadlineExceeded { return nil }
-        guard record.body == self.body else { return .conflict(with: record.id) }
-        return .duplicate(of: record.id, outcome.map { .finished($0) } ?? .waiting)
+        return record.mismatch(key: self.key, body: self.body)
+            ?? .duplicate(of: record.id, outcome.map { .finished($0) } ?? .waiting)
     }
 }

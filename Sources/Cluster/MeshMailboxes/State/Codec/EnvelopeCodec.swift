@@ -1,6 +1,6 @@
 public import MeshCore
 
-// kind, priority, flags, [reply to], [in reply to], [trace], [reference], [callbacks], message.
+// kind, priority, flags, [reply to], [in reply to], [trace], [reference], [callbacks], [slot], message.
 extension Envelope {
     /// As its mailbox holds it.
     public func encoded() -> [UInt8] {
@@ -16,6 +16,7 @@ extension Envelope {
         if self.inReplyTo != nil { count += 16 }
         if !self.trace.isEmpty { count += 1 + self.trace.utf8.count }
         if !self.reference.isEmpty { count += 1 + self.reference.utf8.count }
+        if self.slot != nil { count += 16 + 8 }
         return count + (self.callbacks?.encodedByteCount ?? 0)
     }
 
@@ -31,7 +32,8 @@ extension Envelope {
         static let trace: UInt8 = 4
         static let reference: UInt8 = 8
         static let callbacks: UInt8 = 16
-        static let all: UInt8 = 31
+        static let slot: UInt8 = 32
+        static let all: UInt8 = 63
     }
 }
 
@@ -47,12 +49,17 @@ extension WireWriter {
         if !envelope.trace.isEmpty { flags |= Envelope.Flags.trace }
         if !envelope.reference.isEmpty { flags |= Envelope.Flags.reference }
         if envelope.callbacks != nil { flags |= Envelope.Flags.callbacks }
+        if envelope.slot != nil { flags |= Envelope.Flags.slot }
         self.write(flags)
         if let path = envelope.replyTo { self.write(path) }
         if let id = envelope.inReplyTo { self.write(id) }
         if !envelope.trace.isEmpty { self.write(shortText: envelope.trace) }
         if !envelope.reference.isEmpty { self.write(shortText: envelope.reference) }
         if let callbacks = envelope.callbacks { self.write(callbacks) }
+        if let slot = envelope.slot {
+            self.write(slot.record)
+            self.write(slot.number)
+        }
         envelope.message.write(to: &self, body: body)
     }
 
@@ -82,12 +89,15 @@ extension WireReader {
         let trace = flags & Envelope.Flags.trace == 0 ? "" : try self.writtenText()
         let reference = flags & Envelope.Flags.reference == 0 ? "" : try self.writtenText()
         let callbacks = flags & Envelope.Flags.callbacks == 0 ? nil : try self.callbacks()
+        let slot =
+            flags & Envelope.Flags.slot == 0 ? nil : KeySlot(record: try self.fingerprint(), number: try self.read())
         let message = try Message.read(from: &self)
+        guard slot == nil || message.idempotency != nil else { throw WireError(.invalidValue, at: flagsAt) }
         if kind == .batch { try MessageBatch.check(message.body) }
         var envelope = Envelope(
             message, kind: kind, priority: priority, replyTo: replyTo, inReplyTo: inReplyTo, reference: reference,
             trace: trace)
-        envelope.callbacks = callbacks
+        (envelope.callbacks, envelope.slot) = (callbacks, slot)
         return envelope
     }
 
