@@ -56,11 +56,14 @@ struct ActorService: MeshService {
         case .restart(let revisions, let endsActivations): node.restart(revisions, endingActivations: endsActivations)
         case .page(let query, let limit):
             let deadline = MonotonicClock.now + Self.scanTime
+            try await node.confirmLeaderships()
             let found = await firstResult { node.list(query, limit: limit, until: deadline, done: $0) }
             guard var listing = found ?? nil else { throw MeshError(.deadlineExceeded, "the listing took too long") }
             if query.limit != nil, !query.isOnlyStuck { listing.actors = listing.actors.map(node.completed) }
             return listing.encoded()
-        case .census: return JSON.encode(node.census)
+        case .census:
+            try await node.confirmLeaderships()
+            return JSON.encode(node.census)
         case .watch(let path, let known, let showsCode):
             return JSON.encode(
                 try await node.snapshot(of: ActorPath(path), unless: known, showsCode: showsCode == true))
@@ -97,13 +100,6 @@ extension PartitionNode {
         }
         if case .refused(let error)? = answer { throw error }
         guard answer == success else { throw Self.notLeader(of: partition) }
-    }
-
-    func readAsLeader(_ reads: [StateRead], of partition: Partition) async throws -> [[StorageEntry]] {
-        guard self.leads(partition), let lists = await firstResult(of: { self.read(reads, of: partition, $0) }),
-            lists.count == reads.count
-        else { throw Self.notLeader(of: partition) }
-        return lists
     }
 
     /// `after` and `next` are paths, or texts that sort between paths.

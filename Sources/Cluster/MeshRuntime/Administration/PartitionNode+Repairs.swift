@@ -118,6 +118,7 @@ extension PartitionNode {
     }
 
     func head(of path: ActorPath) async throws -> HeadMessage {
+        try await self.confirmLeadership(of: self.partition(of: path))
         guard let live = self.live(path) else { throw Self.notLeader(of: self.partition(of: path)) }
         let isStuck = self.hindrance(of: live, at: self.configuration.clock().now) != nil
         if let turn = live.activity?.turn {

@@ -8,9 +8,20 @@ extension PartitionNode {
     /// `done` is called once, unless this node stops.
     func answer(_ query: DeadLetterQuery, done: @escaping @Sendable (DeadLetterAnswer) -> Void) {
         switch query {
-        case .list(let page): self.list(page, done)
+        case .list(let page):
+            self.confirmLeaderships { if $0 { self.list(page, done) } else { done(.elsewhere(nil)) } }
         case .show(let id): self.show(id, done)
-        case .act(let action, let partition, let numbers): self.act(action, partition, numbers, done)
+        case .act(let action, let partition, let numbers):
+            self.asLeader(of: partition, done) { self.act(action, partition, numbers, done) }
+        }
+    }
+
+    private func asLeader(
+        of partition: Partition, _ done: @escaping @Sendable (DeadLetterAnswer) -> Void,
+        _ body: @escaping @Sendable () -> Void
+    ) {
+        self.confirmLeadership(of: partition) {
+            if $0 { body() } else { done(.elsewhere(self.leaderElsewhere(of: partition))) }
         }
     }
 
@@ -62,7 +73,10 @@ extension PartitionNode {
     }
 
     private func show(_ id: DeadLetterID, _ done: @escaping @Sendable (DeadLetterAnswer) -> Void) {
-        guard self.leads(id.partition) else { return done(.elsewhere(self.leaderElsewhere(of: id.partition))) }
+        self.asLeader(of: id.partition, done) { self.readLetter(id, done) }
+    }
+
+    private func readLetter(_ id: DeadLetterID, _ done: @escaping @Sendable (DeadLetterAnswer) -> Void) {
         let keys = [PartitionKeys.deadLetter(id.number), PartitionKeys.deadLetterBody(id.number)]
         self.read(keys.map { .key($0) }, of: id.partition) { found in
             guard found.count == 2, let record = found[0].first.flatMap({ try? DeadLetterRecord(decoding: $0.value) }),

@@ -74,7 +74,7 @@ extension PartitionNode {
         }
     }
 
-    private func command(_ id: UInt64, _ group: GroupID, _ command: GroupCommand) {
+    func command(_ id: UInt64, _ group: GroupID, _ command: GroupCommand) {
         let isTaken =
             if let partition = FirstGroups.partition(of: group) {
                 self.surroundings.lane(of: partition)?.driver.submit(.command(id, group, command)) == .taken

@@ -15,24 +15,26 @@ final class CommandResults: Sendable {
     private struct State: Sendable {
         // 0 is nobody's.
         var last: UInt64 = 0
-        var waiting: [UInt64: CheckedContinuation<GroupCommandResult, Never>] = [:]
+        var waiting: [UInt64: @Sendable (GroupCommandResult) -> Void] = [:]
     }
 
     private let state = Mutex(State())
 
     func wait(_ start: (UInt64) -> Void) async -> GroupCommandResult {
-        await withCheckedContinuation { continuation in
-            let id = self.state.withLock { state in
-                state.last += 1
-                state.waiting[state.last] = continuation
-                return state.last
-            }
-            start(id)
+        await withCheckedContinuation { continuation in start(self.add { continuation.resume(returning: $0) }) }
+    }
+
+    /// Returns the number for a command whose result goes to `done`.
+    func add(_ done: @escaping @Sendable (GroupCommandResult) -> Void) -> UInt64 {
+        self.state.withLock { state in
+            state.last += 1
+            state.waiting[state.last] = done
+            return state.last
         }
     }
 
     func done(_ id: UInt64, _ result: GroupCommandResult) {
-        self.state.withLock { $0.waiting.removeValue(forKey: id) }?.resume(returning: result)
+        self.state.withLock { $0.waiting.removeValue(forKey: id) }?(result)
     }
 }
 

@@ -144,6 +144,7 @@ extension GroupReplica {
             turn.results.append((id, .exists))
         case .change(let change): self.step(.change(number, change), at: moment, into: &turn)
         case .transfer(let target): self.step(.transfer(number, to: target), at: moment, into: &turn)
+        case .confirm: self.step(.read(number), at: moment, into: &turn)
         }
     }
 

@@ -239,6 +239,7 @@ final class GroupReplica<Lead: GroupLead> {
             self.advanceApplying(at: moment, into: &turn)
         case .accepted(let id, let position): self.accepted(id, at: position, moment: moment, into: &turn)
         case .rejected(let id, let reason): self.rejected(id, reason, at: moment, into: &turn)
+        case .readReady(let id) where Requester(rawValue: id & 3) == .command: self.commandDone(id, into: &turn)
         case .readReady(let id): self.stepLead(.confirmed(id >> 2), at: moment, into: &turn)
         case .transferred(let id): self.commandDone(id, into: &turn)
         case .snapshot(let effect):

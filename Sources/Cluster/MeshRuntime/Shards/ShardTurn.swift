@@ -40,6 +40,8 @@ public enum GroupCommand: Sendable {
     case create(GroupIncarnation)
     case change(ReplicaChange)
     case transfer(to: ReplicaID?)
+    /// Done once the lease or a quorum has confirmed this leader, and it has applied all that was committed.
+    case confirm
 }
 
 public enum GroupCommandResult: Hashable, Sendable {
