@@ -36,6 +36,9 @@ struct ClusterCommand: AsyncParsableCommand {
     @Flag(help: "Clients call, send to and read actors with methods instead, in bursts.")
     var methods = false
 
+    @Flag(help: "Idempotency keys name slots, and late copies of their messages arrive.")
+    var slots = false
+
     @Option(help: "Plant this bug, which an assertion or a check should find.")
     var flaw: PartitionFlawName?
 
@@ -117,6 +120,7 @@ struct ClusterCommand: AsyncParsableCommand {
         scenario.duration = self.series.minutes.duration
         scenario.operations = self.operations
         scenario.hasMethods = self.methods
+        scenario.hasSlots = self.slots
         scenario.faults = self.series.faults.faults
         scenario.kept = self.keep?.places
         scenario.partitionFlaw = self.flaw?.flaw
@@ -184,7 +188,9 @@ extension ClusterScenario {
     fileprivate var commandLine: String {
         let size = "--nodes \(self.hosts) --groups \(self.groups) --shards \(self.shards) --seed \(self.seed)"
         let milliseconds = self.duration / .milliseconds(1)
-        let load = "--operations \(self.operations)" + (self.hasMethods ? " --methods" : "")
+        let load =
+            "--operations \(self.operations)" + (self.hasMethods ? " --methods" : "")
+            + (self.hasSlots ? " --slots" : "")
         let words = ["meshsim cluster", size, "--minutes \(milliseconds / 60_000) \(load)"]
         let kept = self.kept.map { "--keep \(PlaceList(places: $0))" }
         let workstations = self.workstations == 0 ? nil : "--workstations \(self.workstations)"

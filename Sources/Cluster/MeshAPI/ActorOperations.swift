@@ -5,8 +5,8 @@ package import MeshCore
 /// How operators watch and repair actors.
 package protocol ActorOperations: Sendable {
     func census() async -> ActorCensus
-    /// The actor's state. If its digest is `known`, this first waits some seconds for a change.
-    func state(of path: ActorPath, unless known: UInt64?) async throws -> ActorSnapshot
+    /// Reads the actor's state, and begins a watch with it. The watch lasts until its last reference is dropped.
+    func watch(_ path: ActorPath) async throws -> ActorWatch
     /// Returns the new version. Throws `conflict` if the actor does not have the patch's version.
     func patch(_ path: ActorPath, _ patch: StatePatch) async throws -> UInt64
     /// Cuts off the turn of the actor's next message, or ends its pause, and returns that message's id.

@@ -21,6 +21,7 @@ public final class Runtime: Sendable {
     let installed: InstalledExtensions
     let services: Services
     let gate: VersionGate
+    let stateFeeds = StateFeeds()
     let catchUpService = CatchUpService()
     let absenceDetector = AbsenceDetector()
     let metrics = RuntimeMetrics()

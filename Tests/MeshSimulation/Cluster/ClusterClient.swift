@@ -38,6 +38,7 @@ final class ClusterClient {
         return manner == .session && !self.isPatient ? .routed : manner
     }
     var sessions: [Partition: Session] = [:]
+    var slot = ClientSlot()
     /// Of the last message to each chain.
     var sent: [Int: UInt64] = [:]
     /// What it saw last in each register.
@@ -113,6 +114,9 @@ final class ClusterOperation {
     /// nil to open a session.
     var letter: Letter?
     var request: Enqueue.Request?
+    var slot: KeySlot?
+    /// A partition has answered `MeshError.slotRequired`.
+    var requiresSlot = false
     /// Which try is under way.
     var attempt: UInt64 = 0
     var tries = 0

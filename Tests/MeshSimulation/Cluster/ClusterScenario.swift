@@ -26,6 +26,8 @@ public struct ClusterScenario: Sendable {
     public var operations = 100
     /// Clients call actors with methods, instead of built-in actors and chains.
     public var hasMethods = false
+    /// Idempotency keys name slots, and late copies of their messages arrive.
+    public var hasSlots = false
     /// The points that the fault `buggify` turns on; nil is half of them, by the seed. For tests only.
     public var points: [Buggify.Point]?
     /// A rule of consensus left out on purpose. For tests only; no command line reaches it.
@@ -60,6 +62,9 @@ public struct ClusterScenario: Sendable {
 
     /// In half of the runs most actors are in memory and have a place, and in half they take turns at both.
     private var isRoomy: Bool { self.seed % 2 == 0 }
+
+    /// In a third of the runs with slots, the version gate opens while the clients are at work.
+    var isUpgraded: Bool { self.seed % 3 == 0 }
 
     var programsMax: Int { self.isRoomy ? 64 : 4 }
 
@@ -105,6 +110,8 @@ public struct ClusterScenario: Sendable {
         rules.keyRetention = 30 * 60_000
         rules.idleActorsInMemory = self.isRoomy ? 64 : 4
         rules.recentOutcomeBytes = 16 << 10
+        rules.slotRenewal = 2_000
+        rules.slotBytesInMemory = self.isRoomy ? 64 << 10 : 1 << 10
         rules.planted = Planted(self.partitionFlaw)
         rules.checksInvariants = self.partitionFlaw == nil || self.stopsAtFlaw
         return rules

@@ -19,6 +19,7 @@ extension ClusterSimulation {
         guard self.now < self.scenario.quietAt else { return }
         let gapMax = Duration.nanoseconds(2_000_000_000 / self.scenario.operations)
         if self.scenario.hasMethods { self.disturb(self.ledgerLoad.ledger) }
+        self.deliverLateCopy()
         let gap =
             self.scenario.hasMethods
             ? self.ledgerLoad.nextGap(upTo: gapMax, random: &self.random) : self.random.duration(in: .zero...gapMax)
@@ -66,7 +67,10 @@ extension ClusterSimulation {
         switch call?.isRead == true ? .plain : self.clients[client].manner {
         case .plain, .routed: break
         case .keyed, .stubborn:
-            message.idempotency = Fingerprint(ofKey: "\(call?.request.number ?? Int(self.lastValue))", path: path)
+            let slotKey = self.usesSlots(client) ? self.clients[client].slot.key(of: client) : nil
+            let key = slotKey ?? "\(call?.request.number ?? Int(self.lastValue))"
+            message.idempotency = Fingerprint(ofKey: key, path: path)
+            operation.slot = KeySlot(key: key, path: path)
         case .session:
             operation.request = self.clients[client].sessions[partition].map {
                 Enqueue.Request(session: $0.id, number: $0.next)
@@ -87,7 +91,7 @@ extension ClusterSimulation {
         self.lastValue += 1
         let value = self.lastValue
         if self.scenario.hasMethods {
-            let hasKey = [.keyed, .stubborn].contains(self.clients[client].manner)
+            let hasKey = [.keyed, .stubborn].contains(self.clients[client].manner) && !self.usesSlots(client)
             return .ledger(self.ledgerLoad.draw(Int(value), hasKey: hasKey, random: &self.random))
         }
         let generation = Int(self.now.nanoseconds) / Int(ClusterOperation.generation.nanoseconds)
@@ -159,6 +163,7 @@ extension ClusterSimulation {
             operation.letter?.envelope.message.id = MessageID(using: &self.random)
             isRetry = false
         }
+        self.assignSlot(to: operation, on: host)
         self.attempts[self.lastAttempt] = Attempt(client: client, host: host, life: process.life)
         var frame = PartitionFrame.openSession(partition)
         if let letter = operation.letter {
@@ -192,6 +197,8 @@ extension ClusterSimulation {
         letter.envelope.message.id = MessageID(using: &self.random)
         if operation.isAsk { letter.envelope.message.deadline = moment.wall + UInt64(limit.nanoseconds / 1_000_000) }
         operation.letter = letter
+        self.assignSlot(to: operation, on: host)
+        letter = operation.letter ?? letter
         operation.hasTimeUntil = self.now + .nanoseconds(limit.nanoseconds / 2)
         self.attempts[operation.attempt] = Attempt(client: client, host: host, life: process.life)
         let isRead =
@@ -331,6 +338,7 @@ extension ClusterSimulation {
 
     private mutating func failed(_ client: Int, _ operation: ClusterOperation, _ error: MeshError) {
         let pause = error.retryAfter ?? .milliseconds(50)
+        self.noteSlotError(error, of: operation)
         switch error.accepted {
         case .yes where !operation.isAsk: self.end(client, .done([]))
         case .yes:
@@ -363,6 +371,7 @@ extension ClusterSimulation {
         self.attempts[operation.attempt] = nil
         if case (.send, .unknown) = (operation.intent, end) { self.clients[client].name = self.newName() }
         if operation.request != nil { self.clients[client].sessions[operation.partition]?.next += 1 }
+        self.advanceSlot(of: client, after: operation, end)
         self.note(operation, end, of: client)
         self.trace.record(self.now.nanoseconds, UInt64(client), operation.attempt)
         if let text = self.history.record(operation, end, by: client, at: self.now) {

@@ -78,6 +78,8 @@ public struct ClusterSimulation {
     var history = ClusterHistory()
     var ledgers = LedgerWatch()
     var ledgerLoad = LedgerLoad()
+    /// Answered operations with slots, of which a copy may still come.
+    var lateCopies: [ClusterOperation] = []
     var attempts: [UInt64: Attempt] = [:]
     var lastAttempt: UInt64 = 0
     var lastName: UInt32 = 0

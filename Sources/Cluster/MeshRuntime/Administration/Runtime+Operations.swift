@@ -24,7 +24,11 @@ extension Runtime: ActorOperations {
         }
     }
 
-    package func state(of path: ActorPath, unless known: UInt64?) async throws -> ActorSnapshot {
+    package func watch(_ path: ActorPath) async throws -> ActorWatch {
+        try await self.stateFeeds.watch(path) { try await self.state(of: path, unless: $0) }
+    }
+
+    private func state(of path: ActorPath, unless known: UInt64?) async throws -> ActorSnapshot {
         let request = ActorService.Request.watch(path: path.description, known: known, showsCode: true)
         return try JSON.decode(
             from: await self.ask(request, about: path, timeout: PartitionNode.watchTime + .seconds(3)))
