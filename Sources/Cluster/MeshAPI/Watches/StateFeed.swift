@@ -50,8 +50,8 @@ final class StateFeed: Sendable {
 
     /// The changes within one pause become one event. Many watchers lengthen it, so that they leave time for the turns.
     private static let pauses = Duration.milliseconds(50)...Duration.seconds(2)
-    private static let pausePerWatcher = Duration.microseconds(500)
-    private static let pausePerByte = Duration.nanoseconds(50)
+    private static let pausePerWatcher = Duration.milliseconds(1)
+    private static let pausePerByte = Duration.nanoseconds(100)
 
     let path: ActorPath
     private let read: StateFeeds.Read
