@@ -104,6 +104,8 @@ describe("a worker", { concurrency: true }, () => {
       const matches = [Namesake, OutOfStock, Base, Unlisted, Base].map((kind) => unlisted instanceof kind);
       assert.deepEqual([matches, (unlisted as Unlisted).loud], [[false, false, true, true, true], "ODD"]);
     }
+    const frozen = (ctx: Context) => ctx.step("fail", () => Promise.reject(thrown[1])).catch(Object.freeze);
+    assert.equal(await outputOf(async (ctx) => (await frozen(ctx)) instanceof Unlisted), true);
     const nested = (ctx: Context) => ctx.step("outer", () => ctx.step("fail", () => Promise.reject(thrown[1])));
     assert.equal(await outputOf((ctx) => nested(ctx).catch((error) => error instanceof Unlisted)), true);
   });

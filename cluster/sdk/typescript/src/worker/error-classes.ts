@@ -40,7 +40,7 @@ function hasInstance(this: { prototype: object }, value: object): boolean {
   // A class with the same names, but from another module, does not replace the one that the error has got.
   const isNearer = Object.prototype.isPrototypeOf.call(Object.getPrototypeOf(value), this.prototype);
   if (!isNearer || recorded.slice(-asked.length).join() !== asked.join()) return false;
-  Object.setPrototypeOf(value, this.prototype);
-  if (asked.length === recorded.length) lost.delete(value);
+  // A frozen error keeps its prototype.
+  if (Reflect.setPrototypeOf(value, this.prototype) && asked.length === recorded.length) lost.delete(value);
   return true;
 }
