@@ -226,8 +226,13 @@ async def test_a_call_from_a_bare_thread_has_one_effect(mesh: Mesh, log: list[An
 LIBRARY = """
 import threading
 
+class Proxy:
+    @property
+    def __class__(self):
+        raise RuntimeError('there is no request')
+
 def in_background(function):
-    def run():
+    def run(request=Proxy()):
         function()
 
     thread = threading.Thread(target=run)

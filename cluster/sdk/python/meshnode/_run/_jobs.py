@@ -6,13 +6,12 @@ import asyncio
 import contextlib
 import contextvars
 import functools
-import inspect
 import sys
 import threading
 import traceback
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from types import FrameType
+from types import FrameType, FunctionType, MethodType
 from typing import Any
 
 from .. import _patches
@@ -136,11 +135,13 @@ def _carries_code_of(package: str, thread: threading.Thread) -> bool:
     for index, value in enumerate(values):
         if index == _VALUES_MAX:
             break
-        if inspect.isroutine(value) and str(getattr(value, "__module__", "")).partition(".")[0] == package:
+        # `isinstance` would execute the code of a lazy proxy.
+        kind: type = type(value)
+        if kind in (FunctionType, MethodType) and str(value.__module__).partition(".")[0] == package:
             return True
-        if type(value) in (tuple, list, dict):
-            values += list(value.values() if type(value) is dict else value)[:_VALUES_MAX]
-        else:
+        if kind in (tuple, list, dict):
+            values += list(value.values() if kind is dict else value)[:_VALUES_MAX]
+        elif issubclass(kind, FunctionType | MethodType | functools.partial):
             values += bound_values(value)
     return False
 
