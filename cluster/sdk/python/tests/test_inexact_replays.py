@@ -231,3 +231,16 @@ async def test_threads_that_race_do_not_give_a_step_the_result_for_other_data():
 
     run = await replayed(lambda ctx: asyncio.to_thread(work, ctx.blocking))
     assert run.error["code"] == "diverged" and "notify#0" in run.error["message"]
+
+
+async def test_threads_that_race_do_not_stall_steps_that_share_a_cache():
+    def work(ctx):
+        with ThreadPoolExecutor() as pool:
+            for number in range(2):
+                pool.submit(contextvars.copy_context().run, ctx.step, "load", int, number)
+        cache = {}
+        ctx.step("first", lambda: cache.setdefault("rate", 7))
+        ctx.step("second", lambda: cache.setdefault("rate", 7))
+
+    run = await replayed(lambda ctx: asyncio.to_thread(work, ctx.blocking))
+    assert (run.error, run.attempts) == (None, 2)

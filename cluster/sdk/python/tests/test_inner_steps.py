@@ -241,3 +241,42 @@ async def test_a_task_that_takes_a_step_after_the_end_of_its_own_gets_a_warning(
         run = await (await mesh.start(job)).wait()
     assert run.error is None
     assert ["outlived the step 'outer'" in each.message for each in run.warnings] == [True] * (end != "waits")
+
+
+@crashes
+@pytest.mark.parametrize(("key", "effects"), [("outer#0/0/debit#0", ["debit"]), ("now#0", ["debit", "credit"])])
+async def test_a_replay_stalls_if_a_task_that_outlived_its_step_had_not_finished(key, effects):
+    @(mesh := Mesh()).agent
+    async def job(ctx: Context) -> None:
+        tasks, may_go_on = [], asyncio.Event()
+
+        async def transfer():
+            await may_go_on.wait()
+            await ctx.step("debit", effect, "debit")
+            await ctx.step("credit", effect, "credit")
+
+        async def outer():
+            tasks.append(asyncio.create_task(transfer()))
+
+        await ctx.step("outer", outer)
+        may_go_on.set()
+        await asyncio.gather(*tasks)
+        await ctx.now()
+
+    EFFECTS.clear()
+    async with FakeNode(mesh, crash_at=Boundary("job", key, "after")):
+        run = await (await mesh.start(job)).wait()
+    assert (EFFECTS, run.attempts) == (effects, 2)
+    assert run.error is None if "credit" in effects else "a task outlived step outer#0" in run.error["message"]
+
+
+@crashes
+async def test_a_plain_step_in_finally_replays_on_either_side_of_the_cancel():
+    async def closing(program):
+        try:
+            await program.io(0)
+        finally:
+            await program.ctx.step("x", effect, "close")
+
+    results = await trials(closing, "cancel", [(0, NEVER), (NEVER, 0)], ["x#0"], ["after"])
+    assert [(run.error, len(run.warnings), run.attempts) for run, _ in results] == [(None, 0, 2), (None, 1, 2)]

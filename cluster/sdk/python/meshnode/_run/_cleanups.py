@@ -5,12 +5,16 @@ after a crash, and the cancel may then reach it at another `await`. Keys only co
 `except` can get the key of one in `try`. An event without a position therefore marks each cleanup step, and each `once`
 step. A mark says whether the step is a cleanup, and what it calls.
 
-A step in `finally` is taken with or without a cancel. So a replay goes on if the mark shows the same call.
+A step in `finally` is taken with or without a cancel. So a replay goes on if the mark shows the same call. A
+step without a mark was in no `except` block, so only a step in such a block is known to be another.
 """
 
 from __future__ import annotations
 
+import ast
 import functools
+import linecache
+import sys
 from typing import Any
 
 from .._derived_keys import digest
@@ -38,13 +42,34 @@ class Cleanups:
         mark, is_cleanup = self._recorded.get(key, {}), scope.is_cleanup
         differs = is_cleanup != mark.get("data", False)
         if not order.is_new(key):
-            if differs and mark.get("call") != _call(function, fields):
+            if differs and not mark and not _is_in_except():
+                problem = f"the step {key.rpartition('#')[0]} may have got the result of another of its name"
+                execution.warn_once(f"after a cancel or timeout, {problem}; {_ADVICE}")
+            elif differs and mark.get("call") != _call(function, fields):
                 problem = f"the step {key} would get the result of another of its name"
                 execution.report_stall(key, f"{problem}, since a cancel or timeout came at another await; {_ADVICE}")
-        elif is_cleanup or mark or fields.get("once"):
+        elif is_cleanup or mark or fields.get("once") or _is_in_except():
             # This also takes back a mark if a crash came before its step.
             event = {"key": key, "needs": [key], "data": is_cleanup, "call": _call(function, fields)}
             order.unsent.append(unpositioned(CLEANUP, event))
+
+
+def _is_in_except() -> bool:
+    """Whether an `except` block handles the current exception, and no `finally` or `with`. False without the source."""
+    if (trace := sys.exc_info()[2]) is None:
+        return False
+    frame = trace.tb_frame
+    return any(frame.f_lineno in each for each in _except_blocks(frame.f_code.co_filename))
+
+
+@functools.lru_cache(maxsize=256)
+def _except_blocks(file: str) -> list[range]:
+    """The lines of each."""
+    try:
+        nodes = ast.walk(ast.parse("".join(linecache.getlines(file))))
+    except SyntaxError:  # The file has changed since its import.
+        return []
+    return [range(each.lineno, (each.end_lineno or 0) + 1) for each in nodes if isinstance(each, ast.ExceptHandler)]
 
 
 def _call(function: Any, fields: Frame) -> str:

@@ -24,6 +24,7 @@ from .._values._usage import Usage
 from ._awaits import Awaits
 from ._exits import ExitGuard
 from ._grant import Grant
+from ._leftovers import ADVICE, Leftovers
 from ._once import OnceGuard
 from ._open_keys import OpenKeys
 from ._options import Body, Options
@@ -154,6 +155,10 @@ class Execution(abc.ABC):
     def is_replaying(self) -> bool:
         return self.order.is_replaying if self.order else not self._has_news
 
+    @functools.cached_property
+    def leftovers(self) -> Leftovers | None:
+        return None if self.order is None else Leftovers(self.order)
+
     @property
     def is_last(self) -> bool:
         """No execution follows, except for an undo."""
@@ -233,7 +238,7 @@ class Execution(abc.ABC):
             if kind != "end" and self.order is not None:
                 self._stop_leftover_task(self.order, scope, key)
                 if kind not in LOOKUPS:
-                    self._warn_of_leftover_task(scope, key)
+                    self._follow_leftover_task(scope, key)
             scope.step.has_steps = True
             if scope.served is not None:
                 fields = scope.served.with_part(kind, key, fields)
@@ -308,13 +313,14 @@ class Execution(abc.ABC):
             order.give_up(lambda each: each.key.startswith(f"{step.key}/") and each.kind == OUTCOME)
             raise asyncio.CancelledError
 
-    def _warn_of_leftover_task(self, scope: Scope, key: str) -> None:
+    def _follow_leftover_task(self, scope: Scope, key: str) -> None:
         """A replay does not call the function of a step that has ended, so it would not create this task."""
         step = scope.ended_step() if self.is_ordered and not self.is_stopped and self.undo is None else None
-        if step is not None and key.startswith(f"{as_prefix(step.key)}/"):
+        if step is not None and self.leftovers is not None and key.startswith(f"{as_prefix(step.key)}/"):
             name = step.key.rpartition("/")[2].partition("#")[0]
             text = f"a task outlived the step '{name}' and takes further steps, which a replay would leave out"
-            self.warn_once(f"{text}; create the task in the handler, and await it there")
+            self.warn_once(f"{text}; {ADVICE}")
+            self.leftovers.follow(scope.prefix, step.key, lambda: self.is_stopped)
 
     async def confirm_start(self, execute: Frame) -> None:
         """Raises if the execution has stopped since the step was allowed, as when another task has blocked the loop."""

@@ -35,6 +35,22 @@ class Items:
         self._rewrite = rewrite
         self._first: dict[object, tuple[Any, Scope | None, _Mark]] = {}
         """Each variable's first value, its scope unless tasks share it, and its mark."""
+        self._given: dict[int, Any] = {}
+        """What `may_lack_changes` has seen, by id."""
+
+    def may_lack_changes(self, function: Any, package: str) -> bool:
+        """Whether the function captures data that an earlier step has captured too, such as a cache.
+
+        No record has that step's changes to it, so a correct replay may have other content.
+        """
+        values = [function]
+        with contextlib.suppress(Exception):  # A value cannot be read.
+            for index, value in enumerate(values):
+                values += bound_values(value) if index < _VALUES_MAX else ()
+        data = {id(each): each for each in values if _is_data(each, package)}
+        is_shared = not self._given.keys().isdisjoint(data)
+        self._given |= data
+        return is_shared
 
     def fields(self, scope: Scope, name: str, function: Any, call: _arguments.Call, has_digest: bool) -> Frame:
         """`item` and `hidden` of a `step` frame. Without `has_digest`, the frame's digest matches any arguments."""
@@ -108,6 +124,11 @@ class _Reader:
 
 def _crc(shown: object) -> int:
     return zlib.crc32(ascii(shown).encode())
+
+
+def _is_data(value: Any, package: str) -> bool:
+    kind: type = type(value)
+    return reader_of(kind, package) is not None and not _is_context(value)
 
 
 def _is_context(value: Any) -> bool:

@@ -130,11 +130,12 @@ class Methods(ChildMethods, ActorMethods, Steps):
 
         offer_input(body, shown)
         scope = self._scope()
-        without_digest = None
+        without_digest, is_comparable = None, True
         if more_fields is None and not self.ephemeral:
             identify = functools.partial(self._items.fields, scope, name, function, call)
             fields |= identify(has_digest=True)
             without_digest = functools.partial(identify, has_digest=False)
+            is_comparable = not (self._execution.is_replaying and self._items.may_lack_changes(function, scope.package))
         policy = Retry(retry) if isinstance(retry, int) else retry
         keeps = returns is not Any and self._execution.handler.keep_types
         if returns is None and adapter is None and not keeps:
@@ -154,6 +155,7 @@ class Methods(ChildMethods, ActorMethods, Steps):
             keep_types=keeps,
             data=data,
             without_digest=without_digest,
+            is_comparable=is_comparable,
         )
         return self._watch("step", step)
 

@@ -125,6 +125,7 @@ async def run_step(
     data: Mapping[str, Any] | None = None,
     without_digest: Callable[[], dict[str, Any]] | None = None,
     unanswered: set[str] | None = None,
+    is_comparable: bool = True,
 ) -> Any:
     """The step's value as a replay sees it. `fields` are those of the `step` frame.
 
@@ -133,6 +134,7 @@ async def run_step(
     `data` names the objects whose changes are recorded with the step.
     `without_digest` gives the fields that identify the step if another step is changing its arguments.
     `unanswered` gets the keys of actor steps inside it whose outcome is unknown; in a replay, one of them.
+    `is_comparable` is false if a correct replay may give the step other captured values.
     """
     unanswered = set() if unanswered is None else unanswered
     what = f"the result of the step '{key}'"
@@ -158,7 +160,8 @@ async def run_step(
     is_later_try |= scope.tries is not None and scope.tries.number > 0
     if is_later_try and execution.frame.get("keeps_answers"):
         fields = {**fields, "eager": True}  # Only the node knows the earlier tries, so no grant covers the step.
-    if execution.has_left_order and not THREAD_SCOPE.search(key):  # A thread finds its steps by their input.
+    # A thread finds its steps by their input, and an undo must reach every step.
+    if execution.has_left_order and execution.undo is None and not THREAD_SCOPE.search(key) and is_comparable:
         fields = {**fields, "verify": True}
     with watching(execution, key, data) as changes:
         fields = changes.step_fields(fields, without_digest)
@@ -172,6 +175,8 @@ async def run_step(
                     await replay(ended)
             raise
         if answer["type"] == "result":
+            if execution.undo is None and execution.leftovers and (loss := execution.leftovers.loss_in(key)):
+                await execution.stall(key, loss)
             return await replay(answer)
         step = ActiveStep(key, answer["idempotency_key"], answer.get("traceparent"), unanswered=unanswered)
         step.is_recorded, step.is_once = execution.handler.records_steps, "once" in fields
