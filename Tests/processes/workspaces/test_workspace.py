@@ -202,6 +202,13 @@ class Inputs(WorkspaceCase):
                     self.assertIn("input guardrail has redacted parts of a.csv", said)
                 self.assertNotIn("zoe@", told)
 
+    def test_the_markup_of_a_page_in_another_encoding_is_redacted(self):
+        page = '<meta charset="iso-8859-1"><a href="mailto:{}">Zoë</a>'
+        given = attached("a.html", page.format("zoe@example.com").encode("latin-1"))
+        run, _, _ = self.given(given, guardrails=REDACTING)
+        kept = self.node.request("GET", f"{of_run(run['id'])}/file?path=a.html").body
+        self.assertEqual(kept, page.format("[REDACTED_EMAIL]").encode("latin-1"))
+
     def test_a_text_that_the_guardrails_cannot_read_is_refused(self):
         files = [attached("a.csv", "name\nZoë\n".encode("latin-1"))]
         run = self.ask(self.coder(guardrails=REDACTING), rounds(), "failed", files=files)

@@ -60,6 +60,12 @@ struct GuardedFiles: ChatModel {
         let isBinary = bytes.contains(0) || bytes.starts(with: "%PDF-".utf8)
         if !isBinary, let text = String(validating: bytes, as: UTF8.self) {
             bytes = Array(try Guardrails.redact(text, self.detectors).utf8)
+        } else if !isBinary, file.mediaType.hasPrefix("text/") {
+            // A page in another encoding has links and comments too. All bytes but those of a match stay as they are.
+            let scalars = String(String.UnicodeScalarView(bytes.map(Unicode.Scalar.init)))
+            bytes = try Guardrails.redact(scalars, self.detectors).unicodeScalars.map {
+                UInt8(truncatingIfNeeded: $0.value)
+            }
         }
         // Markup and encodings can hide a match.
         if let text = try await Self.text(of: file, bytes: bytes, guardian: self.guardian),
