@@ -41,8 +41,9 @@ public struct Extractor: Sendable {
     private static let freeBytes = Atomic<UInt64>(.max)
     private static let slotCount: UInt64 = freeBytes.load(ordering: .relaxed) < 8 << 30 ? 2 : 4
     private static let slots = ProgramSlots(count: Int(slotCount))
-    /// A web page does not wait for long documents.
+    /// An ordinary web page does not wait for long documents. A larger one does, since it may need a slot's memory.
     private static let pageSlots = ProgramSlots(count: Int(slotCount))
+    private static let pageBytesMax = 2 << 20
     /// How Python, Rust, C++, poppler, Haskell and Swift report a refused allocation.
     private static let memoryErrors = [
         "memoryerror", "memory allocation", "bad_alloc", "out of memory", "heap exhausted", "unable to commit",
@@ -74,7 +75,7 @@ public struct Extractor: Sendable {
     package func run(_ options: [String] = [], on bytes: [UInt8], guardian: OrphanGuard?) async throws -> [UInt8] {
         guard !bytes.isEmpty else { throw AgentError(.invalidInput, "it is empty") }
         let slow = AgentError(.tooLarge, "\(self.name) did not read it within \(Self.timeout)", hint: "split it")
-        let slots = self.name == Self.html.name ? Self.pageSlots : Self.slots
+        let slots = self.name == Self.html.name && bytes.count <= Self.pageBytesMax ? Self.pageSlots : Self.slots
         let (outcome, memory) = try await withTimeout(Self.timeout, throwing: slow) {
             try await slots.acquire()
             let memory = min(max(Self.freeBytes.load(ordering: .relaxed) / (Self.slotCount + 1), 64 << 20), 4 << 30)
