@@ -16,6 +16,9 @@ import Testing
             ("<ol><li><p>a</p><li>b<ul><li>c</ul></ol>", "1. a\n\n2. b\n\n- c"),
             ("<table><tr><th>a<th>b<th>c<tr><td><p>1</p><td><td><p>3</p></table>x", "a | b | c\n1 | | 3\n\nx"),
             ("<pre>a\n  b</pre><p", "a\n  b"),
+            ("<div hidden id='S:0'>a</div><div role=tabpanel hidden>b</div><div hidden>c</div>", "a\nb"),
+            ("<table><tr><td>1<td style='visibility: hidden'>2<td>3</table>", "1 | | 3"),
+            ("1<center>2</center>3<b style='visibility:hidden'>4</b>", "1\n\n2\n\n3"),
         ])
     func html(page: String, text: String) { #expect(HTMLText.of(Array(page.utf8)) == text) }
 

@@ -14,13 +14,13 @@ struct HTMLText {
     }
 
     private static let hidden: Set = ["script", "style", "noscript", "noembed", "noframes", "svg", "iframe"]
+    private static let roots: Set = ["html", "body"]
     private static let struck: Set = ["del", "s", "strike"]
     private static let lines: Set = ["br", "div", "dt", "dd", "li", "tr", "option", "caption", "figcaption", "summary"]
     private static let paragraphs: Set = [
         "address", "article", "aside", "blockquote", "body", "details", "dl", "fieldset", "figure", "footer", "form",
         "h1", "h2", "h3", "h4", "h5", "h6", "header", "hr", "main", "nav", "ol", "p", "pre", "section", "table",
-        "title",
-        "ul",
+        "title", "ul", "center", "dialog", "hgroup", "legend", "menu",
     ]
 
     private var text: [UInt8] = []
@@ -39,7 +39,10 @@ struct HTMLText {
             switch event {
             case .start(let name, let attributes):
                 guard !Self.isHidden(name, attributes) else { return false }
-                page.start(name, attributes)
+                let isBlank = Self.style(of: attributes).contains("visibility:hidden") && !Self.roots.contains(name)
+                // Such a cell keeps its column.
+                if !isBlank || name == "td" || name == "th" { page.start(name, attributes) }
+                return !isBlank
             case .end(let name): page.end(name)
             case .text(let bytes): for byte in Self.plain(bytes) { page.add(byte) }
             }
@@ -48,13 +51,20 @@ struct HTMLText {
         return String(decoding: page.text, as: UTF8.self)
     }
 
-    /// Some pages hide their whole body until a script has run.
+    private static func style(of attributes: [String: String]) -> [Substring] {
+        (attributes["style"] ?? "").lowercased().filter { !$0.isWhitespace }.split { ";!".contains($0) }
+    }
+
+    /// What a script or a click is going to show counts as visible: a whole body, the panel of a tab or an accordion,
+    /// and the parts of a page that React streams.
     private static func isHidden(_ name: String, _ attributes: [String: String]) -> Bool {
-        let style = (attributes["style"] ?? "").lowercased().filter { !$0.isWhitespace }.split { ";!".contains($0) }
         let isMarked =
-            attributes["hidden"] ?? "until-found" != "until-found" || style.contains("display:none")
-            || style.contains("visibility:hidden")
-        return Self.hidden.contains(name) || isMarked && name != "html" && name != "body"
+            attributes["hidden"] ?? "until-found" != "until-found"
+            || Self.style(of: attributes).contains("display:none")
+        let isShownLater =
+            Self.roots.contains(name) || ["tabpanel", "region"].contains(attributes["role"])
+            || attributes["id"]?.hasPrefix("S:") == true
+        return Self.hidden.contains(name) || isMarked && !isShownLater
     }
 
     /// With ordinary spaces, and without soft hyphens, which would split their words.
@@ -97,7 +107,7 @@ struct HTMLText {
         case "sup": self.add(UInt8(ascii: "^"))
         case "sub" where 0x30...0x39 ~= self.text.last ?? 0: self.add(UInt8(ascii: "_"))
         case _ where Self.struck.contains(name): for byte in "~~".utf8 { self.add(byte) }
-        case "button", "label", "img", "input", "mn": self.gap = max(self.gap, .space)
+        case "button", "label", "img", "input", "textarea", "mn": self.gap = max(self.gap, .space)
         default: break
         }
     }
