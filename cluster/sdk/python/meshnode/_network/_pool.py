@@ -126,10 +126,9 @@ def _expire(exchange: Exchange) -> None:
 
 
 def _open_files_max() -> int:
-    if sys.platform == "win32":
-        return _FILES_MAX
-    limit = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
-    return _FILES_MAX if limit == resource.RLIM_INFINITY else min(limit, _FILES_MAX)
+    if sys.platform != "win32" and (limit := resource.getrlimit(resource.RLIMIT_NOFILE)[0]) != resource.RLIM_INFINITY:
+        return min(limit, _FILES_MAX)
+    return _FILES_MAX
 
 
 def _check_platform(node: Address) -> None:
