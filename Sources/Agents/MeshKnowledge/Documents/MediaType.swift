@@ -1,4 +1,5 @@
 internal import FoundationEssentials
+internal import MeshAPI
 public import MeshCore
 public import MeshRuns
 
@@ -68,7 +69,7 @@ extension ChatFile {
         guard name.map({ 1...Self.nameBytesMax ~= $0.utf8.count }) ?? true else {
             throw MeshError(.invalidArgument, "its name must have 1 to \(Self.nameBytesMax) bytes")
         }
-        let bytes = Array(decoded)
+        var bytes = Array(decoded)
         var type = (stated ?? "").prefix { $0 != ";" && $0 != " " }.lowercased()
         if ["", "application/octet-stream"].contains(type) { type = MediaType.of(name: name ?? "", bytes: bytes) }
         // Clients often state one type for every image.
@@ -78,6 +79,11 @@ extension ChatFile {
         let parts = type.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
         guard parts.count == 2, parts.allSatisfy({ $0.isIdentifier(bytesMax: 127, punctuation: ".+-_") }) else {
             throw MeshError(.invalidArgument, "'\(type.prefix(64))' is not a media type such as image/png")
+        }
+        // A stored file has no charset, so it becomes UTF-8. The mark overrules the encoding that a page names.
+        if type.hasPrefix("text/"), let charset = stated.flatMap(TextEncoding.init(ofMediaType:)), charset != .utf8 {
+            let mark = type == "text/html" ? TextEncoding.byteOrderMark : []
+            bytes = mark + Array(try TextEncoding.decode(bytes, as: charset).utf8)
         }
         self.init(name: name ?? stem + (MediaType.fileExtension(of: type) ?? ""), mediaType: type, bytes: bytes)
     }

@@ -31,6 +31,13 @@ public struct TextEncoding: Hashable, Sendable {
         _ = try self.convert([])
     }
 
+    /// The encoding that the parameter `charset` of a media type names. Nil if there is none, or it is not known.
+    package init?(ofMediaType type: String) {
+        let words = type.lowercased().split { " ;,=\"'".contains($0) }
+        guard let label = words.drop(while: { $0 != "charset" }).dropFirst().first else { return nil }
+        try? self.init(named: String(label))
+    }
+
     /// The byte order mark with which the bytes begin, and the encoding that it stands for.
     package static func mark(of bytes: [UInt8]) -> (encoding: TextEncoding, bytes: [UInt8])? {
         self.marks.first { bytes.starts(with: $0.value) }.map { (TextEncoding(name: $0.key), $0.value) }

@@ -134,8 +134,7 @@ private struct WebAnswer {
     var isHTML: Bool { self.answer.contentType.lowercased().contains("html") }
 
     func text() throws(AgentError) -> String {
-        let words = self.answer.contentType.lowercased().split { " ;,=\"'".contains($0) }
-        let stated = words.drop { $0 != "charset" }.dropFirst().first.flatMap { try? TextEncoding(named: String($0)) }
+        let stated = TextEncoding(ofMediaType: self.answer.contentType)
         let isMarkup = self.isHTML || self.answer.contentType.contains("xml")
         let encoding = stated ?? (isMarkup ? HTMLPage.encoding(of: self.answer.body) : nil)
         do { return try TextEncoding.decode(self.answer.body, as: encoding, isWhole: self.isWhole) } catch {
