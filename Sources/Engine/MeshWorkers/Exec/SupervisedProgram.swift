@@ -108,7 +108,9 @@ public final class SupervisedProgram: Sendable {
                 if line.level < .warning { logged.mild += 1 } else { logged.severe += 1 }
                 let count = line.level < .warning ? logged.mild : logged.severe
                 if count <= Self.loggedMax.lines {
-                    logger.log(level: line.level, "\(line.text)", metadata: line.run.map { ["run": "\($0)"] })
+                    // The log's own redactor does not know the secrets of a definition that has just been applied.
+                    let text = Secrets.redactor.redact(line.text)
+                    logger.log(level: line.level, "\(text)", metadata: line.run.map { ["run": "\($0)"] })
                 } else if count == Self.loggedMax.lines + 1 {
                     logger.warning("it writes too much, so lines are dropped for up to \(Self.loggedMax.seconds) s")
                 }
