@@ -93,9 +93,11 @@ final class GPULister: Sendable {
         onEnd()
     }
 
-    /// A listing does not tell which GPUs are integrated, so `load` is called once for each set of several devices.
+    /// A listing does not tell which GPUs are integrated, so `load` is called once for each set of devices,
+    /// unless the machine has only one.
     private func markingIntegrated(_ devices: [EngineDevice], load: () -> String?) -> [EngineDevice] {
-        guard devices.count > 1 else { return devices }
+        // The lister may not see NVIDIA's cards.
+        guard devices.count > (self.nvml.hasDriver ? 0 : 1) else { return devices }
         var loading = self.state.withLock { $0.loading }
         if loading.devices != devices.map(\.description) {
             loading = (devices.map(\.description), load() ?? "")

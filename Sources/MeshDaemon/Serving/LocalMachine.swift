@@ -44,6 +44,7 @@ extension GPUReading {
             let card = self.devices.first { (device.name + ".").hasPrefix("gpu.\($0.index).") }
             let keys = [device.name + ".model", device.name + ".memory.total"]
             device.isDeclared = declared.contains { keys.contains($0.key) } ? true : nil
+            device.isFreeDeclared = declared.contains { $0.key == device.name + ".memory.free" } ? true : nil
             device.driverTotal = totals[device.name].flatMap { $0 > 0 ? $0 : nil }
             device.model = card?.model ?? device.model
             device.pciAddress = card?.pciAddress

@@ -72,6 +72,41 @@ import Testing
         #expect(match.devices(for: [gpus[0]])?.first?.name == "Vulkan1")
     }
 
+    /// Measures a vLLM with 8 GiB on a card that loses `loss` GiB, beside a ready neighbor with as much.
+    private func measured(
+        loss: Int, beside spec: String, change: Ledger.Change? = nil, isFreeDeclared: Bool? = nil
+    ) throws -> EngineFit {
+        let own = try deployment("own", "engine: vllm, source: /m, gpu: {memory: 8GiB}")
+        let other = try deployment("other", spec + ", gpu: {memory: 8GiB}")
+        var ledger = Ledger()
+        for key in [other.key, own.key] {
+            let entry = Ledger.Replica(key: key, revision: "", node: "n", boot: 1, devices: ["gpu.0"], bytes: 8 * gib)
+            ledger.apply(.reserve(replica: entry, capacities: [24 * gib]), at: 0)
+        }
+        ledger.apply(.ready(id: 1), at: 0)
+        let replica = LocalReplica(ledger.replicas[1], of: own)
+        replica.neighbors.update(for: replica.entry, in: ledger) { $0 == own.key ? own : other }
+        if let change { ledger.apply(change, at: 0) }
+        replica.neighbors.update(for: replica.entry, in: ledger) { $0 == own.key ? own : other }
+        var before = GPUDevice(name: "gpu.0", total: 24 * gib, free: 16 * gib, pciAddress: "0000:0a:00.0")
+        before.isFreeDeclared = isFreeDeclared
+        var (after, fit) = (before, EngineFit())
+        after.free -= loss * gib
+        try fit.measure(replica, before: [before], after: [after])
+        return fit
+    }
+
+    @Test func anEngineIsNotJudgedByWhatOthersDoOnItsCard() throws {
+        let preset = "engine: vllm, source: /m"
+        #expect(throws: ReplicaFailure.self) { try self.measured(loss: 0, beside: preset) }
+        for change in [Ledger.Change.stop(id: 1, reason: "idle"), .release(id: 1, failure: "it crashed")] {
+            #expect(try self.measured(loss: 0, beside: preset, change: change).warnings.isEmpty)
+        }
+        #expect(try self.measured(loss: 0, beside: preset, isFreeDeclared: true).warnings.isEmpty)
+        #expect(try self.measured(loss: 16, beside: preset).exceeds(8 * gib))
+        #expect(try !self.measured(loss: 16, beside: "command: [lazy, '{port}']").exceeds(8 * gib))
+    }
+
     @Test func ollamaMustHaveLoadedTheModelOnTheGPU() throws {
         var fit = EngineFit()
         try fit.read(ollamaProcesses: ["models": [["size": 100, "size_vram": 60]]], needsGPU: true)

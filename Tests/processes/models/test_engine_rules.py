@@ -5,7 +5,7 @@ import threading
 import unittest
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from gpu_rig import RADEON, RAPHAEL, RTX_4090, Card, GPUCase, Machine, weights
+from gpu_rig import RADEON, RAPHAEL, RTX_3060, RTX_4090, Card, GPUCase, Machine, weights
 
 MIB = 2**20
 ON_DEMAND = {"min": 0}
@@ -44,6 +44,16 @@ class Llama(EngineCase):
         self.assertIn("cannot be bound to gpu.0", self.failure("vllm", engine="vllm", **small))
         variables = {"GGML_VK_VISIBLE_DEVICES": "1"}
         self.assertIn("spec.env sets GGML_VK", self.failure("moved", engine="ollama", env=variables, **small))
+
+    def test_an_integrated_gpu_that_is_listed_alone_takes_no_overflow_from_nvidia(self) -> None:
+        lister = self.mesh.folder / "lister"
+        listing = f"Available devices:\n  Vulkan0: {RAPHAEL.name} (16128 MiB, 16000 MiB free)"
+        log = f"ggml_vulkan: 0 = {RAPHAEL.name} (radv) | uma: 1 | fp16: 1"
+        lister.write_text(f'#!/bin/sh\n[ "$1" = --list-devices ] && echo "{listing}" || echo "{log}"\n')
+        lister.chmod(0o755)
+        self.start(Machine(RTX_3060, flags=["--gpu-lister", str(lister)]))
+        self.wait("both cards are known", lambda: len(self.gpus("alpha")) == 2)
+        self.assertIn("to use its integrated GPU", self.failure("large", gpu={"memory": "14GiB"}))
 
     def test_the_reservation_holds_what_the_engine_takes(self) -> None:
         machine = Machine(RTX_4090, can_estimate=False)
@@ -108,6 +118,16 @@ class Others(EngineCase):
         machine.build = "CPU"
         machine.save()
         self.assertIn("took no memory on gpu.0", self.failure("cpu", **spec))
+
+    def test_the_logged_output_of_an_engine_has_no_secrets(self) -> None:
+        self.start(Machine())
+        token, key = "hf_abcdefghijklmnop123", "abcdEFGH12345678zz"
+        command = ["sh", "-c", 'echo "settings: $HF_TOKEN $2"; exit 1', "{port}", "--api-key", key]
+        self.deploy("talks", engine=None, source=None, command=command, env={"HF_TOKEN": token}, replicas=ON_DEMAND)
+        self.assertEqual(self.ask("talks")[0], 503)
+        log = self.node.log.read_text()
+        self.assertRegex(log, "INFO .*settings: ")
+        self.assertNotRegex(log, f"{token}|{key}")
 
     def test_a_large_file_is_fetched_in_bounded_ranges(self) -> None:
         size, ranges = 2**30 + 1000, []

@@ -25,6 +25,8 @@ public struct GPUDevice: Codable, Hashable, Sendable {
     public var listedName: String?
     /// The operator has declared its model or its memory.
     public var isDeclared: Bool?
+    /// The operator has declared `free`, which therefore never changes.
+    public var isFreeDeclared: Bool?
     /// It is an integrated GPU, and its node also has a discrete one.
     public var isSecondary: Bool?
 

@@ -12,13 +12,16 @@ extension EngineFit {
         guard let loss = losses.max() else { return }
         // These fall back to the CPU in silence. On a card that NVML reports, CUDA alone takes more than the noise.
         let mustAllocate = [.vllm, .tgi, .onnx].contains(replica.deployment.model?.engine)
-        if mustAllocate, before.allSatisfy({ $0.pciAddress != nil }), losses.allSatisfy({ abs($0) < Self.noiseBytes }) {
+        let isExact =
+            !replica.neighbors.haveFreedMemory
+            && before.allSatisfy { $0.pciAddress != nil && $0.isFreeDeclared != true }
+        if mustAllocate, isExact, losses.allSatisfy({ abs($0) < Self.noiseBytes }) {
             throw ReplicaFailure(
                 "the engine took no memory on \(before[0].name), so it runs on the CPU; install its build for CUDA, "
                     + "or remove spec.gpu")
         }
-        let (reserved, others) = (replica.entry.bytes, replica.neighbors.startingBytes)
-        // Replicas that started meanwhile may have caused a part of the loss.
+        let (reserved, others) = (replica.entry.bytes, replica.neighbors.allocatingBytes)
+        // Other replicas may have caused a part of the loss.
         let taken = max(loss - others, (self.takenBytes ?? 0) / before.count)
         self.takenBytes = taken > 0 && (others == 0 || taken > reserved) ? taken : nil
         guard self.exceeds(reserved) else { return }
