@@ -126,7 +126,7 @@ extension NodeAPI {
             var failure = CommandFailure(
                 "\(self.address.description) answers \(status.code) \(status.reasonPhrase)"
                     + (isLost ? ": whether the request was accepted is unknown" : ""),
-                hint: isDown ? "the proxy there gets no answer from its node; check that the node is running" : "",
+                hint: NodeAPI.hint(forStatusOfProxy: status.code) ?? "",
                 status: isDown && !isLost ? .unreachable : .failed)
             failure.isLost = isLost
             return failure

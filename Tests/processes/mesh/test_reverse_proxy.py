@@ -11,7 +11,7 @@ from support import MARK, PATIENCE, ROOT, MeshCase, Spawned, wait_until
 from typescript_support import NODE, needs_typescript
 
 # isort: split
-from meshnode import ActorCall, AgentMesh
+from meshnode import ActorCall, AgentMesh, MeshError
 
 WORKER = """
 import asyncio
@@ -127,6 +127,20 @@ class BehindNginx(MeshCase):
                 self.assertEqual(await asyncio.to_thread(program.process.wait, PATIENCE), 0, program.text())
         finally:
             await mesh.close()
+
+    def test_a_large_upload_arrives_or_names_the_fix(self) -> None:
+        async def upload(proxy: Nginx) -> int:
+            mesh = AgentMesh(url=proxy.url, token=proxy.token)
+            try:
+                await mesh.artifacts.put("large", bytes(2 << 20))
+                return len(await mesh.artifacts.get("large"))
+            finally:
+                await mesh.close()
+
+        with self.assertRaises(MeshError) as refused:
+            asyncio.run(upload(self.plain))
+        self.assertIn("client_max_body_size", str(refused.exception))
+        self.assertEqual(asyncio.run(upload(self.configured)), 2 << 20)
 
     @needs_typescript
     def test_a_typescript_worker_attaches_or_names_the_fix(self) -> None:

@@ -31,6 +31,7 @@ extension AgentError {
         // A proxy may answer with JSON too, but only a node says whether it has accepted the request.
         let error = 502...504 ~= status && json?["accepted"] == nil ? nil : json.map(AgentError.init(json:))
         let code = 502...504 ~= status ? "unavailable" : "http_\(status)"
-        self = error ?? AgentError(code, "\(address.description) answered with the status \(status)")
+        let message = "\(address.description) answered with the status \(status)"
+        self = error ?? AgentError(code, message, hint: NodeAPI.hint(forStatusOfProxy: status) ?? "")
     }
 }

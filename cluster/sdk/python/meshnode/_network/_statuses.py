@@ -19,6 +19,8 @@ def failure(node: Address, status: int, content: bytes) -> MeshError | Busy:
         problem = dict(_json.decode(content)["error"])
     except (ValueError, KeyError, TypeError):
         problem = {"code": "mesh_error", "message": f"{node} answered {status}: {content[:200]!r}"}
+        if status == 413:
+            problem["hint"] = "a proxy limits the size of a request; in nginx, raise client_max_body_size"
     accepted = problem.get("accepted")
     is_busy = status == 429 and accepted != "yes" and problem.get("code") != "budget_exceeded"
     # A proxy answers 502 for a node that has died.

@@ -206,7 +206,8 @@ export class Transport {
     }
     const problem = problemIn(
       await deadline.watch(response.text(), attempt.limit(ANSWER_MS), attempt.abort),
-      `${node.url} answered ${status}`,
+      node.url,
+      status,
     );
     attempt.leave();
     if (status === 401 && renewed) {
@@ -277,14 +278,20 @@ function setbackOf(error: unknown, node: NodeAddress | undefined, attempt: Attem
   return new Setback(failed, kind, NOT_CONNECTED.test(`${inner.code} ${reason}`));
 }
 
-function problemIn(text: string, summary: string): { code: string; message: string; accepted?: string } {
+function problemIn(
+  text: string,
+  url: string,
+  status: number,
+): { code: string; message: string; hint?: string; accepted?: string } {
   try {
     const { error } = JSON.parse(text);
     if (typeof error.code === "string") return error;
   } catch {
     // A proxy has answered, or another kind of server.
   }
-  return { code: "mesh_error", message: `${summary}: ${text.slice(0, 200)}` };
+  const problem = { code: "mesh_error", message: `${url} answered ${status}: ${text.slice(0, 200)}` };
+  if (status !== 413) return problem;
+  return { ...problem, hint: "a proxy limits the size of a request; in nginx, raise client_max_body_size" };
 }
 
 /** Reads a node's server-sent events from pieces that may end anywhere, also within a character. */
