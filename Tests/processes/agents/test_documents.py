@@ -195,6 +195,15 @@ class Documents(DocumentCase):
             client.call(agent, "And these?", session="s", files=[root / "photo", InputFile("copy.png", PNG)])
         self.assertEqual([self.images(each) for each in model.requests], [[PNG_URL], [PNG_URL] * 3])
 
+    def test_a_text_file_is_read_in_the_charset_of_its_media_type(self) -> None:
+        model, data = self.model(["Seen."]), base64.b64encode("Dvořák".encode("cp1250")).decode()
+        files = [
+            {"data": data, "media_type": "text/csv; charset=windows-1250"},
+            {"data": f"data:text/plain;charset=windows-1250;base64,{data}"},
+        ]
+        self.ask(self.agent(model), files=files)
+        self.assertEqual(json.dumps(model.requests[0].body, ensure_ascii=False).count("Dvořák"), 2)
+
     def test_the_content_of_an_image_decides_its_type(self) -> None:
         model = self.model(["Seen."])
         images = {"png": PNG, "jpeg": b"\xff\xd8\xff\xe0", "gif": b"GIF89a", "webp": b"RIFF\0\0\0\0WEBPVP8 "}
