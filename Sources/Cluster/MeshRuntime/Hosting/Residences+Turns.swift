@@ -162,7 +162,8 @@ extension Residences {
         var report = TurnReport(order.activation, number: order.number, .notBegun)
         switch end {
         case .report(let end): report.end = end
-        case .gone: self.noteExit(of: key, at: now, into: &effects)
+        // An actor in a worker has no program of its own that could have failed to start.
+        case .gone: if residence.pool == nil { self.noteExit(of: key, at: now, into: &effects) }
         }
         self.residences[key]?.reported = (order.withoutBody, report)
         effects.append(.tell(.report(report), key.group, to: residence.lead))
