@@ -38,7 +38,8 @@ extension LongRunTests {
             start.changed = true
             start.order?.copied = copied
         }
-        #expect(node.seen.value == (copied == 0 ? [] : ["work#0"]))
+        // The stall ends the execution, which cancels the step before it has a result.
+        #expect(node.seen.value == (copied == 0 ? ["canceled"] : ["work#0"]))
         #expect(node.stalls.value == (copied == 0 ? ["0/gone#0"] : []))
     }
 
