@@ -166,7 +166,11 @@ extension WorkerRegistry {
         }
         var versions = spec.versions ?? ActorVersions()
         guard versions.pinned != version else { return }
-        if version != nil, !isForced, let obstacle = ActorTakeover(of: spec)?.obstacle(to: version) {
+        // The definition follows a worker's attaching a moment later, so the version that it is about to get counts too.
+        var next = spec
+        next.contract?.version = versions.current(among: Array(given))
+        let obstacles = [spec, next].compactMap { ActorTakeover(of: $0)?.obstacle(to: version) }
+        if version != nil, !isForced, let obstacle = obstacles.first {
             throw MeshError(.conflict, obstacle, hint: "add --force to pin it anyway")
         }
         versions.pinned = version
