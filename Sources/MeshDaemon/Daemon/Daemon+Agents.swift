@@ -83,7 +83,8 @@ extension Daemon {
         models.capacity = engine.capacity
         let contracts = self.definitions(engine).contracts
         let workers = WorkerRegistry(
-            hub: hub, mesh: self.runtime, preview: { _ = try await contracts.check($0) }, apply: contracts.apply)
+            hub: hub, mesh: self.runtime, preview: { _ = try await contracts.check($0) },
+            apply: { try await contracts.apply($0) }, update: { try await contracts.apply($0, madeFrom: $1) })
         self.runtime.install(engine.meshExtension)
         let a2a = A2ARoutes(engine, hasSnakeCase: self.configuration.a2aHasSnakeCase)
         let webhooks = WebhookDelivery(

@@ -16,8 +16,11 @@ struct DefinitionTable: Sendable {
     let runtime: Runtime
     let audit: AuditLog
 
+    /// `digest` is for a caller that has made a team's checks itself. `basis` is the same condition, with those checks.
     @discardableResult
-    func apply(_ definitions: [ActorDefinition], expecting digest: UInt64? = nil) async throws -> [DefinitionView] {
+    func apply(_ definitions: [ActorDefinition], expecting digest: UInt64? = nil, basis: UInt64? = nil) async throws
+        -> [DefinitionView]
+    {
         // A reservation is a part of a deletion, which has its own entry.
         if definitions.allSatisfy({ $0.kind == Namespaces.reservationKind }) {
             return try await self.runtime.apply(definitions)
@@ -26,7 +29,7 @@ struct DefinitionTable: Sendable {
         let changes = definitions.map { (new: $0, old: self.runtime.definition(named: $0.name)) }
         let expected = changes.filter { $0.new.handler != $0.old?.handler }.map { Self.entry(for: $0.new, old: $0.old) }
         let views = try await self.audit.recording(expected) {
-            try await self.store(definitions, expecting: digest)
+            try await self.store(definitions, expecting: digest, basis: basis)
         } made: { views in
             zip(changes, views).filter { $1.change != "unchanged" }.map { change, view in
                 var entry = Self.entry(for: change.new, old: view.change == "created" ? nil : change.old ?? change.new)
@@ -41,14 +44,18 @@ struct DefinitionTable: Sendable {
 
     /// A team's change takes effect only on the entries that its check has seen. So of two teams that want one name or
     /// path at once, through any nodes, the second is checked again and refused.
-    private func store(_ definitions: [ActorDefinition], expecting digest: UInt64?) async throws -> [DefinitionView] {
+    private func store(_ definitions: [ActorDefinition], expecting digest: UInt64?, basis: UInt64?) async throws
+        -> [DefinitionView]
+    {
         if let digest { return try await self.runtime.apply(definitions, expecting: digest) }
         if let definition = definitions.first, let key = Self.apiKey(in: definition), key["updated"] != nil,
             key["revoked"] == nil
         {
             return try await self.update(key, as: definition)
         }
-        guard let team = AuditLog.caller?.namespace else { return try await self.runtime.apply(definitions) }
+        guard let team = AuditLog.caller?.namespace else {
+            return try await self.runtime.apply(definitions, expecting: basis)
+        }
         var backoff = PollBackoff(for: .seconds(20))
         while true {
             let seen = self.runtime.allDefinitions.digest(around: definitions)
@@ -56,8 +63,9 @@ struct DefinitionTable: Sendable {
             let namespaces = Namespaces(self.runtime)
             try await namespaces.checkMayDefine(own, in: team)
             try TeamDefinitions(of: team, namespaces).checkKeptParts(of: own)
-            do { return try await self.runtime.apply(definitions, expecting: seen) } catch let error as MeshError
-                where error.isChangedMeanwhile
+            do { return try await self.runtime.apply(definitions, expecting: basis ?? seen) } catch let error
+                as MeshError
+                where error.isChangedMeanwhile && basis == nil
             {
                 guard try await backoff.wait() else { throw error }
             }

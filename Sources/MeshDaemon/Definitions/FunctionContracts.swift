@@ -19,13 +19,14 @@ struct FunctionContracts: Sendable {
 
     private var runtime: Runtime { self.table.runtime }
 
-    func apply(_ contracts: [ActorDefinition]) async throws {
+    /// - Parameter basis: if it is given, the change fails if these definitions have changed since that table.
+    func apply(_ contracts: [ActorDefinition], madeFrom basis: MeshPlacement.DefinitionTable? = nil) async throws {
         let schedules = try await self.check(contracts)
         // Before the contracts, so that a worker that attaches again completes an interrupted change.
         for contract in contracts where contract.json?["schedule"] == nil {
             try await self.deleteSchedule(of: contract.name)
         }
-        try await self.table.apply(contracts + schedules)
+        try await self.table.apply(contracts + schedules, basis: basis?.digest(around: contracts + schedules))
         for schedule in schedules { _ = await self.schedules.update(schedule.name) }
     }
 

@@ -85,7 +85,9 @@ extension WorkerRegistry {
             known = definitions
             guard !isQuiet, !outdated().isEmpty else { continue }
             try? await Task.sleep(for: Self.settleTime)
-            if case let changed = outdated(), !changed.isEmpty, !Task.isCancelled { try? await self.apply(changed) }
+            // A pin that is set or removed meanwhile must not be overwritten. The next round sees it.
+            let (basis, changed) = (self.mesh.allDefinitions, outdated())
+            if !changed.isEmpty, !Task.isCancelled { try? await self.update(changed, basis) }
             known = []
         }
     }

@@ -90,6 +90,8 @@ struct FunctionSpec: Codable, Sendable {
 /// Stores the contracts of workers as definitions, so that they outlive the workers.
 public struct WorkerRegistry: Sendable {
     public typealias Apply = @Sendable ([ActorDefinition]) async throws -> Void
+    /// Like `Apply`, but fails if those definitions have changed since the table from which they were made.
+    public typealias Update = @Sendable ([ActorDefinition], _ basis: DefinitionTable) async throws -> Void
 
     /// The demand for the processes of one `kind: Worker`, in the whole mesh.
     public struct Load: Sendable {
@@ -117,14 +119,18 @@ public struct WorkerRegistry: Sendable {
     public let hub: WorkerHub
     let mesh: any MeshClient
     let apply: Apply
+    let update: Update
     /// Refuses contracts that `apply` would refuse. That of another version may be stored long after its worker came.
     private let preview: Apply
 
-    public init(hub: WorkerHub, mesh: any MeshClient, preview: @escaping Apply, apply: @escaping Apply) {
+    public init(
+        hub: WorkerHub, mesh: any MeshClient, preview: @escaping Apply, apply: @escaping Apply, update: @escaping Update
+    ) {
         self.hub = hub
         self.mesh = mesh
         self.preview = preview
         self.apply = apply
+        self.update = update
     }
 
     /// The loader for `kind`.
