@@ -1,6 +1,7 @@
 """Which code a node lets take over the states of an actor type, and what it shows of a worker's schemas."""
 
 import asyncio
+import contextlib
 import json
 import logging
 import random
@@ -147,12 +148,15 @@ class Takeovers(AgentCase):
             async with self.code("pinned", EUROS, version="2", migrates=True, safe_rollback=True):
                 self.succeed(await self.command("actors", "pin", "pinned", "1"))
                 self.succeed(await self.command("actors", "unpin", "pinned"))
-            async with self.code("pinned", CENTS, version="3", migrates=True):
+            async with contextlib.AsyncExitStack() as migrating:
+                await migrating.enter_async_context(self.code("pinned", CENTS, version="3", migrates=True))
                 self.refuse(await self.command("actors", "pin", "pinned", "1"), 1, "version 3 of the actor", "--force")
-            # Its states stay migrated when the migration is removed.
-            async with self.code("pinned", CENTS, version="3"):
-                self.refuse(await self.command("actors", "pin", "pinned", "1"), 1, "--force")
-                self.succeed(await self.command("actors", "pin", "pinned", "1", "--force"))
+                # Its states stay migrated when the migration is removed. The two workers overlap, since version 1 would
+                # otherwise take over between them, and code without the migration is rightly refused after that.
+                async with self.code("pinned", CENTS, version="3"):
+                    await migrating.aclose()
+                    self.refuse(await self.command("actors", "pin", "pinned", "1"), 1, "--force")
+                    self.succeed(await self.command("actors", "pin", "pinned", "1", "--force"))
 
     @with_mesh
     async def test_a_renamed_class_is_offered_its_name_and_takes_waiting_messages(self, _: AgentMesh) -> None:
