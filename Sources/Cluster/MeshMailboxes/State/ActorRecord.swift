@@ -36,6 +36,7 @@ public struct ActorRecord: Hashable, Sendable {
     /// By offset.
     public private(set) var trials: [Trial] = []
     public internal(set) var timerCount: UInt32 = 0
+    public internal(set) var life: Life?
     var ticks = WaitingTicks()
 
     public init() {}
@@ -141,16 +142,20 @@ public struct TurnWindow: Hashable, Sendable {
     }
 }
 
-// Version, number of turns, timers, holder, lanes, trials, [ticks].
+// Version, [life], number of turns, timers, holder, lanes, trials, [ticks].
 extension ActorRecord {
     private static let formatVersion: UInt8 = 1
     /// Adds `Trial.errors`. It is written only if there are any.
     private static let formatVersionWithErrors: UInt8 = 2
+    /// Is added to the version if a life follows.
+    private static let lifeFlag: UInt8 = 0x80
 
     public func encoded() -> [UInt8] {
         var writer = WireWriter(capacity: 128)
         let hasErrors = self.trials.contains { $0.errors > 0 }
-        writer.write(hasErrors ? Self.formatVersionWithErrors : Self.formatVersion)
+        let format = hasErrors ? Self.formatVersionWithErrors : Self.formatVersion
+        writer.write(self.life == nil ? format : format | Self.lifeFlag)
+        self.life?.write(to: &writer)
         writer.write(self.version)
         writer.write(self.timerCount)
         writer.write((self.holder == nil ? 0 : 1) as UInt8)
@@ -171,9 +176,11 @@ extension ActorRecord {
 
     public init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes.raw)
-        let format = try reader.read(UInt8.self)
+        let first = try reader.read(UInt8.self)
+        let format = first & ~Self.lifeFlag
         let hasErrors = format == Self.formatVersionWithErrors
         guard hasErrors || format == Self.formatVersion else { throw WireError(.unsupportedVersion, at: 0) }
+        if first != format { self.life = try Life.read(from: &reader) }
         self.version = try reader.read()
         self.timerCount = try reader.read()
         self.holder = try reader.flag() ? try reader.holder() : nil

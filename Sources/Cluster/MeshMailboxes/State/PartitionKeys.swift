@@ -17,6 +17,8 @@ public enum PartitionKeys {
         case value = 0x73  // s
         /// A key of the partition itself; see `StateChange.init(partitionKey:value:)`.
         case shared = 0x70  // p
+        /// A row of an actor's table.
+        case row = 0x77  // w
         case timer = 0x74  // t
         /// Timers again, in the order in which they are due.
         case due = 0x64  // d
@@ -128,7 +130,7 @@ public enum PartitionKeys {
         return writer.bytes
     }
 
-    private static func prefix(_ kind: Kind, _ path: ActorPath) -> [UInt8] {
+    static func prefix(_ kind: Kind, _ path: ActorPath) -> [UInt8] {
         var bytes: [UInt8] = []
         let text = path.description.utf8
         bytes.reserveCapacity(text.count + 16)

@@ -33,7 +33,7 @@ extension PartitionState {
         guard self.actors[release.path].token == release.token else { return false }
         let floor = self.actors.change(release.path) { actor -> UInt64 in
             actor.holder = nil
-            guard !release.hasState, !actor.isBusy, actor.timerCount == 0 else { return 0 }
+            guard !release.hasState, !actor.isBusy, actor.timerCount == 0, actor.life == nil else { return 0 }
             let floor = actor.lanes.map(\.next).max() ?? 0
             actor = ActorRecord()
             return floor
@@ -66,7 +66,7 @@ extension PartitionState {
         self.totals.messageBytes -= bytesBefore - actor.byteCount
         self.actors.change(turn.path) { $0 = actor }
         for consumption in turn.consumed { self.finish(consumption, of: turn.path) }
-        for change in turn.changes { self.write(change, version: actor.version, of: turn.path) }
+        for change in turn.changes { self.write(change, version: actor.version, of: turn.path, in: entry) }
         let withdrawn = turn.timers.compactMap { self.apply($0, of: turn.path, entry: &entry) }
         let numbers = self.send(turn.outbox, of: &entry)
         return .applied(
@@ -123,7 +123,12 @@ extension PartitionState {
 
     // MARK: Values
 
-    private mutating func write(_ change: StateChange, version: UInt64, of path: ActorPath) {
+    private mutating func write(_ change: StateChange, version: UInt64, of path: ActorPath, in entry: AppliedEntry) {
+        if let row = change.row {
+            let key = PartitionKeys.rows(of: path, self.life(of: path, beginningAt: entry)) + row
+            guard let value = change.value else { return self.buffer.delete(key) }
+            return self.buffer.put(key, value)
+        }
         if let key = change.partitionKey.map(PartitionKeys.shared) {
             guard let value = change.value else { return self.buffer.delete(key) }
             return self.buffer.put(key, value)
