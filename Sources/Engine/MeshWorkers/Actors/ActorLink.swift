@@ -67,15 +67,20 @@ struct ActorLink: Sendable {
 
     /// Passes a link to `opened`, and serves it until it is closed or the worker has gone.
     static func relay(
-        _ route: ActorRoute, through channel: WorkerChannel, behind gate: TurnGate, to receiver: @escaping Receiver,
-        opened: (ActorLink) -> Void
+        _ route: ActorRoute, through channel: WorkerChannel, behind gate: TurnGate, relaysPings: Bool,
+        to receiver: @escaping Receiver, opened: (ActorLink) -> Void
     ) async {
         let (outgoing, closing) = (MessageQueue(), MessageQueue())
+        if relaysPings { gate.pings.add(pipe: outgoing) }
         opened(ActorLink(route, channel, gate: gate, way: .piped(outgoing: outgoing, closing: closing)))
         await withDiscardingTaskGroup { group in
             group.addTask {
                 while let frame = try? await channel.incoming.receive(countMax: 1).first {
-                    receiver(ScannedFrame(frame))
+                    if frame == WorkerChannel.ping {
+                        gate.pings.ponged(through: outgoing)
+                    } else {
+                        receiver(ScannedFrame(frame))
+                    }
                 }
                 closing.finish()
             }
@@ -85,6 +90,7 @@ struct ActorLink: Sendable {
             _ = try? await closing.receive()
             group.cancelAll()
         }
+        gate.pings.remove(pipe: outgoing)
         receiver(nil)
     }
 

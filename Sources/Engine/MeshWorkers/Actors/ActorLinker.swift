@@ -160,7 +160,10 @@ struct ActorLinker: Sendable {
                     local: { runner.post(.found(.local(connection: $0, route))) },
                     { channel in
                         let gate = hub.gate(ofRemote: channel.instance)
-                        await ActorLink.relay(route, through: channel, behind: gate, to: receiver) {
+                        let relaysPings = hub.mesh.supports(.currentFormats)
+                        await ActorLink.relay(
+                            route, through: channel, behind: gate, relaysPings: relaysPings, to: receiver
+                        ) {
                             runner.post(.found(.piped($0)))
                         }
                     })

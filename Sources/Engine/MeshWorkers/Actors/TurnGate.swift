@@ -18,8 +18,6 @@ final class TurnGate: Sendable {
 
     private struct State {
         var window = TurnWindow()
-        /// Nil if the worker is on another node, or does not answer pings.
-        var socket: (any WorkerSocket)?
         /// Those of the waiting turns.
         var runners: [Int: WorkerRunner] = [:]
         /// One thread at a time delivers these, since an activation may answer with a call that brings further news.
@@ -29,14 +27,13 @@ final class TurnGate: Sendable {
         var hasAlarm = false
     }
 
-    /// Stands in for the round trip of a ping that cannot be sent.
-    private static let assumedRoundTrip = Duration.milliseconds(50)
-
+    let pings = WorkerPings()
     private let state = Mutex(State())
 
     /// - Parameter threaded: see `WorkerHello.threaded`.
     func attach(_ socket: (any WorkerSocket)?, threaded: [String: [String]]) {
-        self.state.withLock { ($0.socket, $0.window.threaded) = (socket, threaded) }
+        self.pings.attach(socket)
+        self.state.withLock { $0.window.threaded = threaded }
     }
 
     var isContended: Bool { self.state.withLock { $0.window.waitingCount > 0 } }
@@ -64,7 +61,7 @@ final class TurnGate: Sendable {
     func standing(of ticket: Int, sent: ContinuousClock.Instant) -> Standing {
         self.state.withLock { state in
             if let begun = state.window.begun(ticket) { return .begun(begun) }
-            if let since = state.socket?.pulse.silentSince, since < sent { return .unread }
+            if let since = self.pings.silentSince, since < sent { return .unread }
             return state.window.unbegunCount > 1 ? .suspect : .blocking
         }
     }
@@ -111,11 +108,8 @@ final class TurnGate: Sendable {
     }
 
     private func ping() {
-        let ponged: @Sendable () -> Void = { [weak self] in
+        self.pings.ping { [weak self] in
             self?.change { state, effects in state.window.ponged(at: .now, into: &effects) }
-        }
-        if self.state.withLock({ $0.socket })?.ping(then: ponged) != true {
-            Alarm.set(within: Self.assumedRoundTrip, ponged)
         }
     }
 }

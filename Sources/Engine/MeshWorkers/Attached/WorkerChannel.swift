@@ -5,7 +5,10 @@ internal import Synchronization
 /// The frames of one execution of a run, or of one activation of an actor, to and from a worker on any node.
 public struct WorkerChannel: Sendable {
     /// Messages that are for the worker's node. A frame begins with a brace instead.
-    fileprivate enum Control: UInt8 { case busy, waiting, reject }
+    fileprivate enum Control: UInt8 { case busy, waiting, reject, ping }
+
+    /// Asks the worker's node to ping the worker, and comes back after the pong. It waits for the version gate.
+    static let ping = [Control.ping.rawValue]
 
     /// The name of the worker's node.
     public let node: String
@@ -216,6 +219,7 @@ final class WorkerSlot: Sendable {
         case .busy: self.setCounted(true)
         case .waiting: self.setCounted(false)
         case .reject: self.connection.reject(because: String(decoding: message.dropFirst(), as: UTF8.self))
+        case .ping: self.connection.gate.pings.ping { [weak self] in self?.deliver(ScannedFrame(WorkerChannel.ping)) }
         case nil: return true
         }
         return false
