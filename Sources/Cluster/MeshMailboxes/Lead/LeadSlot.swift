@@ -197,6 +197,8 @@ final class LeadSlot {
     var endReason = ""
     /// The last grant was given back: nothing was begun under it.
     var isGivenBack = false
+    /// The last message that was ordered, but reached no code. One grant for it does not mean that it was tried.
+    var postponed: MailboxOffset?
     var moves: [HostMove] = []
     /// When a round to a quorum last confirmed that its turns may touch what is outside.
     var confirmedAt: Instant?

@@ -75,7 +75,9 @@ extension PartitionLead {
         _ message: MailboxTail.Waiting, at path: ActorPath, _ slot: LeadSlot, _ record: ActorRecord?
     ) -> Bool {
         guard !slot.kind.isInline, !slot.kind.retry.isTransactional, !message.isFresh else { return false }
-        if record?.trial(of: message.offset) != nil { return true }
+        if let trial = record?.trial(of: message.offset) {
+            guard slot.postponed == message.offset, trial.failures == 0, trial.grants <= 1 else { return true }
+        }
         return self.recovering?.isInherited == true || self.inheritedOrphans.contains(path)
             || slot.begun.contains(message.offset)
             || slot.inherited.contains { $0.contains(message.offset) }

@@ -37,8 +37,13 @@ extension PartitionLead {
     ) {
         switch source {
         case .waiting(let message):
-            self.giveBack(message, at: path)
             guard let slot = self.slots[path] else { return }
+            let wasBegun = slot.begun.contains(message.offset)
+            self.giveBack(message, at: path)
+            if !wasBegun {
+                slot.begun.remove(message.offset)
+                slot.postponed = message.offset
+            }
             slot.isGivenBack = true
             // It has waited for room in its worker, which says nothing about the next message.
             if error.code == .deadlineExceeded, message.envelope.message.isExpired(at: context.wall) {
