@@ -3,22 +3,20 @@
 A session has the name of the YAML agent whose model it uses. The tools post to the test's webhook, as that agent's do.
 """
 
-import asyncio
-import json
 import os
-import urllib.request
+
+import aiohttp
 
 from meshnode import AgentMesh, Context
 
 mesh = AgentMesh()
 
 
-def post(session: str, tool: str, arguments: dict) -> str:
+async def post(session: str, tool: str, arguments: dict) -> str:
+    """A cancel ends it at once. A thread would keep the session for a minute."""
     url = f"{os.environ['TOOLS_URL']}/{session}/{tool}"
-    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(
-        url, json.dumps(arguments).encode()
-    ) as reply:
-        return reply.read().decode()
+    async with aiohttp.request("POST", url, json=arguments, raise_for_status=True) as reply:
+        return await reply.text()
 
 
 async def pay(order: int, ctx: Context) -> str:
@@ -28,13 +26,13 @@ async def pay(order: int, ctx: Context) -> str:
 
 async def look(order: int, ctx: Context, note: str = "") -> str:
     """A tool."""
-    return await asyncio.to_thread(post, ctx.session, "look", {"order": order, "note": note})
+    return await post(ctx.session, "look", {"order": order, "note": note})
 
 
 async def risky(order: int, ctx: Context) -> str:
     """A tool."""
     await ctx.ask_human("Go on?", bool)
-    return await asyncio.to_thread(post, ctx.session, "risky", {"order": order})
+    return await post(ctx.session, "risky", {"order": order})
 
 
 async def book(order: int, ctx: Context) -> str:
@@ -78,5 +76,9 @@ async def python_undoing(text: str, ctx: Context) -> str:
 @mesh.agent
 async def booking(given: tuple[str, int], ctx: Context) -> str:
     session, order = given
-    undoable = ctx.with_options(undo=lambda _: post(session, "unbook", {"order": order}))
+
+    async def unbook(_: str) -> None:
+        await post(session, "unbook", {"order": order})
+
+    undoable = ctx.with_options(undo=unbook)
     return await undoable.step("book", post, session, "book", {"order": order})

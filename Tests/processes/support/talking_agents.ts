@@ -6,19 +6,19 @@ const description = "A tool.";
 const properties = { order: { type: "integer" }, note: { type: "string" } } as const;
 const input = { type: "object", properties, required: ["order"] } as const;
 
-async function post(session: string | undefined, name: string, given: object): Promise<string> {
+async function post({ session, signal }: Context, name: string, given: object): Promise<string> {
   const url = `${process.env.TOOLS_URL}/${session}/${name}`;
-  return await (await fetch(url, { method: "POST", body: JSON.stringify(given) })).text();
+  return await (await fetch(url, { method: "POST", body: JSON.stringify(given), signal })).text();
 }
 
 const pay = tool({
   name: "pay",
   description,
   input,
-  run: (given, ctx) => ctx.step("transfer", () => post(ctx.session, "pay", given), { once: true }),
+  run: (given, ctx) => ctx.step("transfer", () => post(ctx, "pay", given), { once: true }),
 });
 
-const look = tool({ name: "look", description, input, run: (given, ctx) => post(ctx.session, "look", given) });
+const look = tool({ name: "look", description, input, run: (given, ctx) => post(ctx, "look", given) });
 
 const risky = tool({
   name: "risky",
@@ -26,7 +26,7 @@ const risky = tool({
   input,
   async run(given, ctx) {
     await ctx.ask("Go on?", { schema: { type: "boolean" } });
-    return await post(ctx.session, "risky", given);
+    return await post(ctx, "risky", given);
   },
 });
 
