@@ -35,16 +35,16 @@ class Clients(ProxyCase):
         # Beyond 1 MiB git probes first and sends chunks, and it compresses a fetch of many branches.
         code = f"""cd /tmp; git clone -q --depth 1 {url} shop; cd shop
             head -c 3M /dev/urandom >large; git add .; git commit -qm Fix; git tag v1
-            for to in HEAD:agent/fix HEAD:main v1 :agent/fix; do git push -q origin $to 2>/dev/null; echo -n "$? "; done
+            for to in HEAD:agent/fix HEAD:main v1 :agent/fix; do git push -q origin $to 2>>../log; echo -n "$? "; done
             for group in a b; do
                 for n in $(seq 15); do git commit -qm $n --allow-empty; git branch agent/$group$n; done
                 git push -q origin "refs/heads/agent/$group*"
             done
-            git clone -q -b agent/fix {url} ../again && cmp large ../again/large && echo same"""
+            git clone -q -b agent/fix {url} ../again && cmp large ../again/large && echo same || cat ../log"""
         said = self.sh(code, {"url": url, "push": "agent/*", "headers": AUTHORIZED})
+        self.assertIn("0 1 1 1 same", said)
         after = self.git.refs(name)
         for part in (
-            "0 1 1 1 same",
             f"agent/fix at {after['refs/heads/agent/fix'][:12]}",
             'push: "main"',
             "would delete",
