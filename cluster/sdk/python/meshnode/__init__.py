@@ -4,9 +4,12 @@ import functools as _functools
 
 from . import _counterparts
 from ._actors._actor import Actor
+from ._actors._caller import Caller
 from ._actors._calls import ActorCall
 from ._actors._context import ActorContext
 from ._actors._methods import method
+from ._actors._table import BlockingTable, Table
+from ._actors._timers import TimerInfo
 from ._client._artifacts import ArtifactInfo, Artifacts
 from ._client._bases import Base, BaseInfo
 from ._client._documents import Ingested
@@ -85,11 +88,13 @@ __all__ = [
     "BaseInfo",
     "BlockingContext",
     "BlockingSteps",
+    "BlockingTable",
     "BrowserToken",
     "Budget",
     "BudgetExceeded",
     "BulkResult",
     "CASEntry",
+    "Caller",
     "CatalogEntry",
     "ChildCounts",
     "ChunkSequenceError",
@@ -155,6 +160,8 @@ __all__ = [
     "SubjectSource",
     "SyncClient",
     "SyncRun",
+    "Table",
+    "TimerInfo",
     "TooLarge",
     "UnsettledStep",
     "Usage",

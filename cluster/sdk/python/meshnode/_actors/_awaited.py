@@ -15,8 +15,13 @@ from types import MethodType
 from typing import Any
 
 _AWAITS_NO_AWAITABLE = re.compile(r"can't be (used in 'await' expression|awaited)$")
-_AWAITED_EFFECT = re.compile(r"\bawait\s+[\w.]*\b(ctx|context)\.(send|start|set_timer|cancel_timer|stop)\(")
-_NO_AWAIT = "ctx.send, start, set_timer, cancel_timer and stop take no `await`, since they take effect with the turn"
+_AWAITED_EFFECT = re.compile(
+    r"\bawait\s+[\w.]*\b((ctx|context)\.(send|start|set_timer|cancel_timer|stop|emit|destroy)|self\.\w+\.(put|delete))\("
+)
+_NO_AWAIT = (
+    "a table's put and delete, and ctx.emit, destroy, send, start, set_timer, cancel_timer and stop take no `await`, "
+    "since they take effect with the turn"
+)
 
 _made: ContextVar[list[tuple[Coroutine[Any, Any, Any], str]] | None] = ContextVar("meshnode_awaited", default=None)
 """The coroutines of the actor's own methods that may not have begun, and where each was made."""
@@ -27,12 +32,17 @@ class _Noting(functools.partial[Any]):
 
     def __call__(self, /, *args: Any, **options: Any) -> Any:
         coroutine = self.func(*args, **options)
-        if (made := _made.get()) is not None and inspect.iscoroutine(coroutine):
-            while made and not _is_waiting(made[-1][0]):
-                made.pop()
-            caller = sys._getframe(1)
-            made.append((coroutine, f"self.{coroutine.__name__}() at {caller.f_code.co_filename}:{caller.f_lineno}"))
-        return coroutine
+        return must_await(coroutine, f"self.{coroutine.__name__}()", 2) if inspect.iscoroutine(coroutine) else coroutine
+
+
+def must_await(coroutine: Coroutine[Any, Any, Any], what: str, depth: int) -> Any:
+    """Fails the turn unless it awaits the coroutine. The user's code is `depth` frames above."""
+    if (made := _made.get()) is not None:
+        while made and not _is_waiting(made[-1][0]):
+            made.pop()
+        caller = sys._getframe(depth)
+        made.append((coroutine, f"{what} at {caller.f_code.co_filename}:{caller.f_lineno}"))
+    return coroutine
 
 
 def watched(member: Any) -> Any:

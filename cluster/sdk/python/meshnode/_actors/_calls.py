@@ -186,7 +186,7 @@ def executing(method: str) -> Iterator[None]:
 
 
 class InvalidPath(ValueError):
-    """A method has named an actor that cannot exist. It is a refusal, since a caller's argument is the usual cause."""
+    """A method has named an actor or a row that cannot exist. It is a refusal, since an argument is the usual cause."""
 
 
 class naming_actor:

@@ -16,9 +16,12 @@ from .._values._annotations import annotations_of
 from ._limits import check_path
 from ._methods import BoundMethod, Method, Signature
 from ._model import RESERVED, VERSION, StateModel
+from ._rows import TableSpec
+from ._table import Table
 
 HOOKS = ("on_receive", "on_timer", "on_reply", "on_failure", "on_started", "on_stopped", "on_restart")
 _RESERVED = ("at", "me", "state", "ctx")
+_TABLES_MAX = 64
 _UNESCAPED = re.compile("[A-Za-z0-9_.~-]+")
 
 
@@ -39,6 +42,19 @@ class ActorClass:
     @functools.cached_property
     def model(self) -> StateModel:
         return StateModel(self.state_type, self.cls.__name__)
+
+    @functools.cached_property
+    def tables(self) -> dict[object, TableSpec]:
+        """By their declarations."""
+        owner, specs = self.cls.__name__, dict[object, TableSpec]()
+        for name, member in self._members.items():
+            if isinstance(member, Table):
+                if member in specs:
+                    raise TypeError(f"{owner}.{name} is also {specs[member].title}; give each name a Table of its own")
+                specs[member] = member._spec(owner, name)
+        if len(specs) > _TABLES_MAX:
+            raise TypeError(f"{owner} has {len(specs)} tables, and the limit is {_TABLES_MAX}")
+        return specs
 
     def read(self, stored: Mapping[str, Any], path: str) -> Any:
         """The state for an observer, who cannot migrate it. Without the key `VERSION`, its version is unknown."""

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import copy
+import dataclasses
 import inspect
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Coroutine
 from datetime import datetime, timedelta, timezone
 from typing import Any, Literal
 
@@ -13,11 +15,14 @@ from .._values import _json
 from .._values._durations import Seconds, milliseconds
 from .._values._inputs import input_note, without_context
 from .._values._targets import Target, agent_name, input_type
+from ._caller import Caller
 from ._calls import ActorCall, naming_actor, take_call, take_message
-from ._limits import check_callback, check_message, check_recipient, check_start, check_timer
+from ._effects import current_effects
+from ._limits import check_callback, check_event, check_message, check_recipient, check_start, check_timer
 from ._methods import BoundMethod
 from ._reads import write_in_read
 from ._state import State
+from ._timers import TimerInfo, listed
 from ._turn import refuse_after_turn
 
 AnyCall = ActorCall[Any] | Awaitable[Any]
@@ -99,6 +104,13 @@ class ActorContext:
         return self.envelope.get("sender") or None
 
     @property
+    def caller(self) -> Caller:
+        """Who has sent the message, as in `self.ctx.caller.user`. A retry sees the same."""
+        fields = self.envelope.get("caller") or {}
+        names = (each.name for each in dataclasses.fields(Caller))
+        return Caller(**{name: copy.deepcopy(fields[name]) for name in names if fields.get(name) is not None})
+
+    @property
     def ref(self) -> str | None:
         """For a reply or failure: the `ref` of the message that caused it."""
         return self.envelope.get("ref")
@@ -168,6 +180,7 @@ class ActorContext:
         input: Any = None,
         *,
         session: str | None = None,
+        user: str | None = None,
         on_reply: AnyCall | None = None,
         on_error: AnyCall | None = None,
     ) -> str:
@@ -175,7 +188,7 @@ class ActorContext:
 
             self.state.review = self.ctx.start(review, amount, on_reply=self.me.reviewed())
 
-        `on_reply` and `on_error` are as in `send`.
+        `on_reply` and `on_error` are as in `send`. The run's user is `user`, or else the actor's, or else the token's.
         """
         self._allow("start a run")
         callbacks = self._callbacks(on_reply, on_error)
@@ -184,8 +197,10 @@ class ActorContext:
         name = agent_name(agent)
         data = without_context(input, input_type(agent), f"the input for '{name}'")
         note = input_note(input, data) if self._takes_notes else None
-        start = given(agent=name, input=data, exact=note, session=session, **callbacks)
+        start = given(agent=name, input=data, exact=note, session=session, user=user, **callbacks)
         check_start(start, len(self._starts) + 1)
+        if user is not None:
+            current_effects("ctx.start with a user").require_lives("start a run for a user")
         self._starts.append(start)
         return digest("actor-run", self.path, self._run_seed or self.message_id, str(len(self._starts) - 1))
 
@@ -198,13 +213,15 @@ class ActorContext:
         at: datetime | None = None,
         every: Seconds | None = None,
         cron: str | None = None,
+        timezone: str | None = None,
         replace: bool = True,
     ) -> None:
         """Sets a durable timer. `body` is a call of this actor, or data for the hook `on_timer`.
 
             self.ctx.set_timer("statement", self.me.statement(), after=3600, replace=False)
 
-        It replaces a timer of the same name. With `replace=False`, such a timer stays as it is.
+        It replaces a timer of the same name. With `replace=False`, such a timer stays as it is. `cron` is in UTC,
+        unless `timezone` names a zone, such as "Europe/Berlin".
         """
         self._allow("set a timer")
         if isinstance(body, ActorCall | BoundMethod) or inspect.iscoroutine(body) or inspect.ismethod(body):
@@ -216,6 +233,9 @@ class ActorContext:
         when = given(after_ms=_ms(after), at_ms=at and round(at.timestamp() * 1000), every_ms=_ms(every), cron=cron)
         if len(when) != 1:
             raise ValueError(f"the timer '{name}' needs exactly one of after, at, every and cron")
+        if timezone is not None:
+            current_effects("a timer with a timezone").require_lives("set a timer with a time zone")
+            when["timezone"] = timezone
         if not replace:
             # A turn's answer has one change for each name.
             earlier = next((timer for timer in self._timers if timer["name"] == name), None)
@@ -229,6 +249,40 @@ class ActorContext:
         """Removes the timer, if it is set, and also its tick if that waits in the mailbox."""
         self._allow("cancel a timer")
         self._change_timer(name, cancel=True)
+
+    def list_timers(self) -> Coroutine[Any, Any, list[TimerInfo]]:
+        """The timers that are set, by name, with this turn's changes: `await self.ctx.list_timers()`.
+
+        In a plain `def`, it returns the list without `await`.
+        """
+        effects = current_effects("ctx.list_timers")
+
+        async def read() -> list[TimerInfo]:
+            stored = (await effects.read({"timers": True}))["timers"]
+            return listed(stored, self._timers, self.now().timestamp())
+
+        result: Coroutine[Any, Any, list[TimerInfo]] = effects.reading(read, "ctx.list_timers()")
+        return result
+
+    def emit(self, name: str, data: Any = None, *, keep: bool = True) -> None:
+        """Publishes an event if the turn commits. Those who listen with `mesh.events` get it once, and in order.
+
+            self.ctx.emit("message", Message(by=self.ctx.caller.user, text=text))
+
+        An event with `keep=False` is not stored, and may be lost. A read-only method can emit only such events.
+        """
+        effects = current_effects("ctx.emit", write="keep an event" if keep else None)
+        effects.require_lives("emit an event")
+        check_event(name)
+        event = {"name": name, "data": _copy(data, f"the event '{name}'")}
+        effects.events.append(event if keep else event | {"keep": False})
+
+    def destroy(self) -> None:
+        """Ends the actor's life with this turn. Its state, rows, events and timers are gone, also those of this turn.
+
+        The turn's reply, messages and runs still leave, but no callback returns. A later message reaches a new actor.
+        """
+        current_effects("ctx.destroy", write="destroy the actor").destroys = True
 
     def _change_timer(self, name: str, **fields: Any) -> None:
         timers = [*(timer for timer in self._timers if timer["name"] != name), {"name": name, **fields}]

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import bisect
 import itertools
 import re
 from datetime import datetime, time, timedelta, timezone
 from typing import NamedTuple
+from zoneinfo import ZoneInfo
 
 _NICKNAMES = {
     "@annually": "0 0 1 1 *",
@@ -17,6 +19,7 @@ _NICKNAMES = {
     "@yearly": "0 0 1 1 *",
 }
 _MONTH_DAYS = (31, 29, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31)
+_DAY_SECONDS = 86_400
 _PART = re.compile(r"(?:\*|(\w+)(?:-(\w+))?)(?:/(\d+))?", re.ASCII)
 
 
@@ -71,8 +74,42 @@ def check_cron(text: str) -> None:
         raise ValueError(f"{text!r} never occurs, since none of its months has such a day")
 
 
-def next_occurrence(text: str, after: float) -> float:
-    """The first later time of a valid expression, in UTC. Both are seconds since 1970."""
+def next_occurrence(text: str, after: float, zone: str | None = None) -> float:
+    """The first later time of a valid expression. Both are seconds since 1970.
+
+    A time that the clocks skip occurs when they change, and one that they repeat occurs once, unless all hours match.
+    """
+    if zone is None:
+        return _next_local(text, after)
+    rules, is_hourly = ZoneInfo(zone), len(_parse(text)[0][2]) == 24
+    position, earliest = int(after) - _DAY_SECONDS, after
+    while True:
+        offset = _offset(rules, position)
+        found = _next_local(text, earliest + offset) - offset
+        if (change := _next_change(rules, position, int(found))) is None:
+            return found
+        new = _offset(rules, position := change)
+        if not is_hourly and change > after and _next_local(text, change + offset - 1) < change + new:
+            return change
+        earliest = max(after, change - 1 + (0 if is_hourly else max(0, offset - new)))
+
+
+def _offset(zone: ZoneInfo, moment: int) -> float:
+    return (datetime.fromtimestamp(moment, zone).utcoffset() or timedelta()).total_seconds()
+
+
+def _next_change(zone: ZoneInfo, after: int, last: int) -> int | None:
+    """The first second up to `last` that has another offset."""
+    offset = _offset(zone, after)
+    for start in range(after, last, _DAY_SECONDS):
+        seconds = range(start + 1, min(start + _DAY_SECONDS, last) + 1)
+        if _offset(zone, seconds[-1]) != offset:
+            return seconds[bisect.bisect_left(seconds, True, key=lambda each: _offset(zone, each) != offset)]
+    return None
+
+
+def _next_local(text: str, after: float) -> float:
+    """In seconds of a clock that runs evenly."""
     (seconds, minutes, hours, days, months, weekdays), is_either_day = _parse(text)
     day = datetime.fromtimestamp(after, timezone.utc).date()
     while True:

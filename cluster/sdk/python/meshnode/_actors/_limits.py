@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 from urllib.parse import quote, unquote_to_bytes
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from .._values import _json
 from ._cron import check_cron
@@ -16,6 +17,7 @@ _TIMERS_MAX = 256
 _STARTS_MAX = 256
 _CALLBACK_BYTES_MAX = 64 << 10
 _KEY_BYTES_MAX = 1024
+_ROW_KEY_BYTES_MAX = 512
 _SURROGATE = re.compile("[\ud800-\udfff]")
 _PATH_WITHOUT_ESCAPES = re.compile(r"(/[A-Za-z0-9_.~-]{1,128}){1,8}")
 _CONTROL = re.compile("[\x00-\x1f]")
@@ -23,6 +25,24 @@ _CONTROL = re.compile("[\x00-\x1f]")
 
 def check_key(key: str) -> None:
     _check_size(key, "a key of the state", _KEY_BYTES_MAX)
+
+
+def check_row_key(parts: Sequence[int | str], what: str) -> None:
+    size = 0
+    for part in parts:
+        if isinstance(part, str):
+            size += _check_size(part, what, _ROW_KEY_BYTES_MAX)
+        elif abs(part) < 1 << 53:
+            size += 8
+        else:
+            raise ValueError(f"{what} must lie within 2^53; use a string for a larger number")
+    if size > _ROW_KEY_BYTES_MAX:
+        raise ValueError(f"{what} has {size} bytes, and the limit is {_ROW_KEY_BYTES_MAX}: {parts!r:.80}")
+
+
+def check_event(name: Any) -> None:
+    if not _text(name, "the name of an event", 128):
+        raise ValueError("the name of an event must not be empty")
 
 
 def check_recipient(to: Any) -> None:
@@ -62,6 +82,14 @@ def check_timer(timer: Mapping[str, Any], position: int) -> None:
             check_cron(cron)
         except ValueError as error:
             raise ValueError(f"`cron` of {what} is invalid: {error}") from None
+    if "timezone" in timer:
+        if "cron" not in timer:
+            raise ValueError(f"{what} has a timezone without cron")
+        try:
+            ZoneInfo(zone := _text(timer["timezone"], f"`timezone` of {what}", 64))
+        except (ZoneInfoNotFoundError, IsADirectoryError):
+            fix = "give a name such as 'Europe/Berlin', and install tzdata if this machine has no zones"
+            raise ValueError(f"`timezone` of {what} is unknown: {zone!r}; {fix}") from None
 
 
 def check_start(start: Mapping[str, Any], position: int) -> None:
@@ -70,6 +98,8 @@ def check_start(start: Mapping[str, Any], position: int) -> None:
         raise ValueError(f"a turn can start at most {_STARTS_MAX} runs; start the rest from a timer's turn")
     if not isinstance(session := start.get("session", "none"), str) or not session:
         raise TypeError(f"a session is a string that is not empty, not {session!r:.80}")
+    if not _text(start.get("user", "none"), "the user of a run", 256):
+        raise ValueError("the user of a run must not be empty")
 
 
 def check_callback(call: Mapping[str, Any], what: str) -> None:
@@ -112,8 +142,9 @@ def _text(value: Any, what: str, bytes_max: int) -> str:
     return text
 
 
-def _check_size(text: str, what: str, bytes_max: int) -> None:
+def _check_size(text: str, what: str, bytes_max: int) -> int:
     if _SURROGATE.search(text):
         raise ValueError(f"{what} must be valid Unicode, and {text[:80]!r} has half of a surrogate pair")
     if (size := len(text.encode())) > bytes_max:
         raise ValueError(f"{what} has {size} bytes, and the limit is {bytes_max}: {text[:80]!r}")
+    return size

@@ -32,8 +32,9 @@ class Method(Generic[P, R, Returned]):
     For type checkers `at` returns the class, so access through the class has the type that it has through `at`.
     """
 
-    def __init__(self, function: Callable[..., Any], is_readonly: bool) -> None:
+    def __init__(self, function: Callable[..., Any], is_readonly: bool, is_for_browsers: bool = False) -> None:
         self.function, self.is_readonly, self.__doc__ = function, is_readonly, function.__doc__
+        self.is_for_browsers = is_for_browsers
 
     @overload
     def __get__(self, instance: None, owner: type, /) -> Callable[P, ActorCall[R]]: ...
@@ -65,8 +66,8 @@ def method(
 @overload
 def method(function: Callable[Concatenate[Any, P], R], /) -> Method[P, R, R]: ...
 @overload
-def method(*, readonly: bool = False) -> Marker: ...
-def method(function: Callable[..., Any] | None = None, /, *, readonly: bool = False) -> Any:
+def method(*, readonly: bool = False, browser: bool = False) -> Marker: ...
+def method(function: Callable[..., Any] | None = None, /, *, readonly: bool = False, browser: bool = False) -> Any:
     """Lets clients, runs and other actors call this method of an `Actor`. A plain `def` runs in a thread.
 
         @method
@@ -78,15 +79,19 @@ def method(function: Callable[..., Any] | None = None, /, *, readonly: bool = Fa
     method to operators and models. A method that only timers and callbacks call needs no mark.
 
     A call of a method with `@method(readonly=True)` stores nothing, so it is faster. If such a method changes the
-    state, sends a message, sets a timer or starts a run, its caller gets the refusal `read_only`.
+    state or a row, sends a message, sets a timer, starts a run, keeps an event or destroys the actor, its caller gets
+    the refusal `read_only`.
+
+    A token from `mesh.create_token(actors=...)` reaches only the methods with `browser=True`.
     """
-    if not isinstance(readonly, bool):
-        raise TypeError(f"readonly of @method is True or False, not {readonly!r}")
+    for name, value in ("readonly", readonly), ("browser", browser):
+        if not isinstance(value, bool):
+            raise TypeError(f"{name} of @method is True or False, not {value!r}")
     if function is None:
-        return functools.partial(method, readonly=readonly)
+        return functools.partial(method, readonly=readonly, browser=browser)
     if not inspect.isfunction(function):
         raise TypeError(f"@method goes directly above a `def` or `async def` that takes self, not above {function!r}")
-    return Method(function, readonly)
+    return Method(function, readonly, browser)
 
 
 class Signature:
@@ -96,6 +101,7 @@ class Signature:
         self.name, self.title = name, f"{owner.__name__}.{name}"
         self.is_marked = isinstance(member, Method)
         self.is_readonly = self.is_marked and member.is_readonly
+        self._is_for_browsers = self.is_marked and member.is_for_browsers
         function = member.function if self.is_marked else member
         self.description = inspect.getdoc(function) or ""
         whole = signature_of(function)
@@ -140,7 +146,8 @@ class Signature:
         """A short one leaves the whole check of the arguments to the worker."""
         checked = {"type": "object", DECLARED: self.input_schema} if is_short else input_schema(self._arguments)
         schemas = {"input_schema": checked, "output_schema": self._output_schema}
-        mark = {"readonly": True} if self.is_readonly else {}
+        marks = {"readonly": self.is_readonly, "browser": self._is_for_browsers}
+        mark = {name: True for name, is_set in marks.items() if is_set}
         return {"name": self.name, "description": self.description, **schemas, **mark}
 
     def named(self, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> dict[str, Any]:

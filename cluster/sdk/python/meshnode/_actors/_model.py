@@ -22,12 +22,12 @@ VERSION = "$version"
 NOTES = "$exact"
 """It has `[CHECKSUM, NOTE]` by key. The checksum of the key's JSON voids the note once other code has changed that."""
 RESERVED = (VERSION, NOTES)
-_AS_STORED: dict[str, Any] = {"by_alias": True, "round_trip": True, "warnings": False}
+AS_STORED: dict[str, Any] = {"by_alias": True, "round_trip": True, "warnings": False}
 
 
 class StateModel:
-    def __init__(self, kind: Any, actor: str) -> None:
-        self.what = f"the state of {actor}"
+    def __init__(self, kind: Any, actor: str, *, noun: str = "the state") -> None:
+        self.what = f"{noun} of {actor}"
         self._adapter: TypeAdapter[Any] | None = None
         self.schema: dict[str, Any] | None = None
         self.keys: dict[str, str] = {}
@@ -64,10 +64,13 @@ class StateModel:
         if odd := _json.decode(self.encode(state)).keys() ^ (self.keys.keys() - set(RESERVED)):
             fix = "remove exclude=True, or give it the same alias for validation and serialization"
             raise TypeError(f"the field '{min(odd)}' of {self.what} would not read back as it was written; {fix}")
-        if problem := self._declared.problem():
-            raise TypeError(f"{self.what} cannot be stored: {problem}")
+        self.check_declaration()
         if loss := self.loss(state, self.carry(state)):
             raise TypeError(f"{self.what} would not read back as it was: {loss.pointer}: {loss.cause}; {loss.fix}")
+
+    def check_declaration(self) -> None:
+        if problem := self._declared.problem():
+            raise TypeError(f"{self.what} cannot be stored: {problem}")
 
     def load(self, stored: Mapping[str, Any]) -> Any:
         """An instance with the stored keys. It raises `InvalidOutput`."""
@@ -91,7 +94,7 @@ class StateModel:
     def encode(self, state: Any, **options: Any) -> bytes:
         """One JSON object, which may have lost a part of the state."""
         try:
-            return b"{}" if self._adapter is None else self._adapter.dump_json(state, **_AS_STORED, **options)
+            return b"{}" if self._adapter is None else self._adapter.dump_json(state, **AS_STORED, **options)
         except ValueError as error:
             raise InvalidOutput(f"{self.what} cannot be serialised: {error}") from None
 

@@ -10,7 +10,7 @@ import weakref
 from collections.abc import Callable, Iterable, Mapping
 from contextvars import ContextVar
 from types import BuiltinMethodType, FunctionType, MappingProxyType, MethodType, SimpleNamespace
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, Protocol
 
 from .._changes._data import is_library
 from .._notices import log
@@ -23,6 +23,16 @@ _ITEMS_MAX = 100
 _DEPTH_MAX = 3
 
 
+class TurnHost(Protocol):
+    """What a turn's tables and events use of its activation."""
+
+    def begin_effects(self, what: str) -> Any:
+        """The turn's `Effects`, which their first use makes."""
+
+    def allow(self, action: str) -> None:
+        """Raises unless the code that is being executed may write."""
+
+
 class Turn:
     """The tasks and threads that a turn starts inherit it."""
 
@@ -33,6 +43,9 @@ class Turn:
     """What it has taken from `ctx.state`, by key."""
     reply: Any = None
     reply_note: Note | None = None
+    host: TurnHost | None = None
+    """None once the turn has failed."""
+    is_migrating = False
 
 
 current_turn: ContextVar[Turn | None] = ContextVar("meshnode_actor_turn", default=None)

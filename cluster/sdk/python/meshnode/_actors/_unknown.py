@@ -75,14 +75,14 @@ class UnknownKeys:
 
     def _find_present(self, value: Any) -> None:
         if type(value) not in SCALARS:
-            self._present.add(_origin(value))
+            self._present.add(origin_of(value))
             for part in (parts_of(value) or {}).values():
                 self._find_present(part)
 
     def _restore(self, value: Any, data: Any, in_place: _Loaded | None, names: Container[str], pointer: str) -> None:
         if not isinstance(data, dict | list):
             return
-        loaded, parts = self._loaded.get(_origin(value)), dict(with_json(value, data))
+        loaded, parts = self._loaded.get(origin_of(value)), dict(with_json(value, data))
         if loaded is None and in_place is not None and self._is_gone(in_place):
             self._refuse(_foreign_keys(loaded := in_place), pointer)
         elif loaded is not None and isinstance(data, dict):
@@ -106,8 +106,8 @@ class UnknownKeys:
                 place = id(each.value)
         place = None
         for index, item in items.items():
-            if _origin(item) in self._loaded:
-                place = _origin(item)
+            if origin_of(item) in self._loaded:
+                place = origin_of(item)
             elif type(item) not in SCALARS:
                 self._refuse(lost.get(place), f"{pointer}/{index}")
 
@@ -148,7 +148,8 @@ def _foreign_keys(loaded: _Loaded) -> set[str]:
     return keys
 
 
-def _origin(value: Any) -> int:
+def origin_of(value: Any) -> int:
+    """The id of the loaded object that the value is, or is a copy of."""
     return getattr(getattr(value, "__pydantic_fields_set__", None), "origin", id(value))
 
 

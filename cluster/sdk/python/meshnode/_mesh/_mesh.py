@@ -179,6 +179,8 @@ class AgentMesh(Host):
         retry: Retry | int | None = None,
         watchable: bool = False,
         safe_rollback: bool = False,
+        user: str | None = None,
+        kept_events: int | None = None,
     ) -> Callable[[C], C]:
         """Registers a class as a virtual actor. Each path that matches has an instance, a mailbox and a state.
 
@@ -194,13 +196,16 @@ class AgentMesh(Host):
         and 10 attempts in about 10 minutes. Other classes have neither by default.
         Actors move to the workers of the newest `version`. With `watchable`, every caller may also `watch` an actor.
         With `safe_rollback`, the version before this one may go on with a state that this one has migrated.
+
+        `user` names the end user whose data the actor holds, as in `user="{customer}"`, so that erasing that user
+        removes the actor. `kept_events` is how many events a listener can catch up on, by default 1,000.
         """
         if not isinstance(path, str):
             raise TypeError('an actor needs a path: @mesh.actor("/carts/{user}")')
         names = dict(sys._getframe(1).f_locals)
 
         def register(cls: C) -> C:
-            options = ActorOptions(version, timeout, retry, watchable, safe_rollback)
+            options = ActorOptions(version, timeout, retry, watchable, safe_rollback, user, kept_events)
             definition = ActorDefinition(cls, path, name, stop, restarts, middleware, mailbox_limit, names, options)
             self._register(self._actors, definition.name, definition)
             return cls

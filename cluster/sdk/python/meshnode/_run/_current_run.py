@@ -33,8 +33,9 @@ class CurrentRun:
         self._identity = RunIdentity(execution)
         self.attempt: int = frame.get("attempt", 1)
         self.session: str | None = frame.get("session")
-        self.owner: str | None = f"actor:{frame['actor']}" if "actor" in frame else frame.get("owner")
-        """The API key, JWT subject or `actor:PATH` that started the run. Two owners may use one session name."""
+        owner = f"actor:{frame['actor']}" if "actor" in frame else frame.get("owner")
+        self.owner: str | None = frame.get("actor_owner", owner)
+        """The API key or JWT subject that started the run, or that called the actor's turn that did."""
         self.user: str | None = frame.get("user")
         """The end user for whom the caller started the run."""
         self.labels: dict[str, str] = frame.get("labels") or {}

@@ -17,19 +17,22 @@ from pydantic import TypeAdapter
 
 from .. import _threads, _tracing
 from .._actors._context import ActorContext
+from .._actors._effects import Effects
 from .._actors._model import VERSION
 from .._actors._reads import write_in_read
 from .._actors._state import Changes
 from .._actors._turn import KeptParts, Turn, current_turn, report_late_writes
+from .._actors._versions import Versions
 from .._derived_keys import deriving
 from .._errors import InvalidInput, InvalidOutput, MeshError, TooLarge
 from .._network._connection import Connection, Frame
 from .._notices import warn_once
-from .._values import _exceptions, _json
+from .._values import _json
 from .._values._notes import join_reply
 from .._waiting import wait_for
 from ._actor import ActorDefinition, AfterIdle, AfterMessage, OneTime
-from ._turn_errors import Refusal, is_refusal, turn_error
+from ._turn_errors import Refusal, described_error, is_refusal, turn_error
+from ._typed_turns import LARGE_FIELD_BYTES
 
 log = logging.getLogger("meshnode")
 _STOP_HOOK_SECONDS = 10
@@ -48,6 +51,7 @@ class _Staged(NamedTuple):
 
 
 _NOTHING_STAGED = _Staged({}, (), (), {})
+_NO_VERSIONS = Versions(None, (), ())
 
 
 class Activation:
@@ -58,6 +62,9 @@ class Activation:
     """
 
     _idle_tasks = 0
+    _effects: Effects | None = None
+    """Those of the turn in progress, if it has any."""
+    _read_count = 0
 
     def __init__(
         self, connection: Connection, frame: Frame, definition: ActorDefinition, on_end: Callable[[int], None]
@@ -65,11 +72,9 @@ class Activation:
         self._connection, self._id, self._definition, self._on_end = connection, frame["id"], definition, on_end
         path = frame["path"]
         self._context = ActorContext(path, definition.params(path), has_methods=definition.typed is not None)
-        self._newer_versions: Sequence[str] = frame.get("newer_versions") or ()
-        self._foreign_versions = [
-            each for each in self._newer_versions if each not in frame.get("compatible_versions", ())
-        ]
-        """The newer versions whose states this code cannot use."""
+        lists = frame.get("newer_versions") or (), frame.get("compatible_versions", ())
+        self._versions = definition.typed.versions(*lists) if definition.typed else _NO_VERSIONS
+        self._has_lives: bool = frame.get("lives", False)
         self._is_prepared = False
         """The stored keys need no migration, and have all defaults that vary."""
         self._kept: KeptParts | None = None
@@ -98,6 +103,35 @@ class Activation:
             self._wake()
         elif frame["type"] == "stop":
             self.stop()
+        elif frame["type"] == "rows" and self._effects is not None:
+            self._effects.receive(frame)
+
+    def begin_effects(self, what: str) -> Effects:
+        if (typed := self._definition.typed) is None:
+            raise TypeError(f"{what} works only in a subclass of Actor")
+        if self._effects is None:
+            effects = Effects(self, self._task.get_loop(), typed.tables, self._versions, has_lives=self._has_lives)
+            self._effects = self._effects or effects  # Two threads of a turn may get here at once.
+        return self._effects
+
+    def allow(self, action: str) -> None:
+        self._context._allow(action)
+        if self._context._starts is None:
+            raise RuntimeError(f"only a turn can {action}; on_started, on_restart and on_stopped cannot")
+
+    def send_read(self, request: Frame) -> int:
+        self._read_count += 1
+        frame = {"type": "read", "id": self._id, "message": self._context._envelope["id"], "read": self._read_count}
+        self._connection.send_encoded(_json.limited(_json.encode(frame | request), f"the turn of {self._context.path}"))
+        return self._read_count
+
+    def _end_effects(self, turn: Turn) -> MeshError | None:
+        """Returns why the turn has to wait, if it has."""
+        effects, self._effects, turn.host = self._effects, None, None
+        if effects is None:
+            return None
+        effects.close()
+        return effects.postponement
 
     def stop(self) -> None:
         if self._is_in_turn and not self._is_stopped:
@@ -161,11 +195,14 @@ class Activation:
         if not is_ahead or not (self._has_faulted or self._connection.is_draining):
             self._has_faulted, self._is_in_turn = False, True
             token = current_turn.set(turn := Turn())
+            turn.host = self
             try:
                 with _tracing.continuing(frame["message"].get("traceparent")):
                     await self._turn(frame, turn)
             finally:
                 turn.is_open = False
+                if self._effects is not None:
+                    self._end_effects(turn)
                 current_turn.reset(token)
             ended = weakref.ref(turn)
             del turn, token
@@ -187,10 +224,16 @@ class Activation:
                 await self._retire()
             context._state.load(frame["state"])
             self._is_prepared = False
-        if self._foreign_versions and typed and (newer := typed.newer_state(context, self._foreign_versions)):
+        if self._versions.foreign and typed and (newer := typed.newer_state(context, self._versions)):
             return self._postpone(newer)
         if self._instance is None:
-            await self._start(turn)
+            try:
+                await self._start(turn)
+            except Exception:
+                if not (newer := self._end_effects(turn)):
+                    raise
+                context.stop()
+                return self._postpone(newer)
         context._state.settle(self._staged.state, is_committed=False)
         context._outbox, context._timers = list(self._staged.outbox), list(self._staged.timers)
         context._starts, context._run_seed = [], frame.get("run_seed")
@@ -219,6 +262,11 @@ class Activation:
         except Exception as error:
             context._reader = None
             self._note_parts(turn, is_checked=False)
+            if self._effects is not None and self._is_stopped:  # The node has discarded the turn.
+                return
+            if newer := self._end_effects(turn):
+                context.stop()
+                return self._postpone(newer)
             await self._fail(error)
             return
         finally:
@@ -233,7 +281,7 @@ class Activation:
         assert typed is not None
         migration = self._staged.migration
         if not (migration or self._is_prepared or self._staged.state):
-            migration = await typed.prepare(self._instance, self._newer_versions)
+            migration = await typed.prepare(self._instance, self._versions.newer)
         before = state.changes()
         reply = await self._dispatch(turn, 0, message)
         with contextlib.suppress(InvalidOutput, TooLarge):  # Only a new value can be invalid.
@@ -257,6 +305,13 @@ class Activation:
 
     def _answer(self, answer: Frame, changes: Changes) -> None:
         context = self._context
+        if self._effects is not None:
+            if self._is_stopped:
+                return
+            answer |= self._effects.answer(context._reader)
+            if self._effects.destroys:
+                answer.pop("timers", None)
+                changes, context.is_stopping = {}, True
         frame = {"type": "answer", "id": self._id, "answer": {"id": context._envelope["id"], **answer}}
         written = {key: value for key, value in changes.items() if value is not None}
         if len(written) < len(changes):
@@ -265,6 +320,8 @@ class Activation:
         data = _json.encode_lossy(frame, what, InvalidOutput)
         if written:
             data = _json.limited(b'%b,"set":%b}' % (data[:-1], _json.join(written)), what)
+            if len(data) > LARGE_FIELD_BYTES and self._definition.typed is not None:
+                self._definition.typed.warn_of_large_fields(written)
         if not self._has_ended:
             self._connection.send_encoded(data)
         context._state.settle(changes, is_committed=True)
@@ -283,7 +340,7 @@ class Activation:
 
     def _postpone(self, error: MeshError) -> None:
         warn_once(f"{self._definition.cls.__name__} leaves the messages of some actors waiting; {error.hint}")
-        self._send("answer", answer={"id": self._context._envelope["id"], "error": _described(error)})
+        self._send("answer", answer={"id": self._context._envelope["id"], "error": described_error(error)})
         self._has_faulted = True
 
     async def _fail(self, error: Exception) -> None:
@@ -324,7 +381,7 @@ class Activation:
             return None
         else:
             action = typed.hooks(functools.partial(self._call_hook, message))
-        return await typed.with_state(self._instance, self._newer_versions, turn, action)
+        return await typed.with_state(self._instance, self._versions.newer, turn, action)
 
     async def _call_hook(self, message: Any) -> Any:
         context = self._context
@@ -350,8 +407,8 @@ class Activation:
         if typed is not None:
             self._instance._actor_context = context
         if typed is not None and self._definition.arities.keys() & {"on_restart", "on_started"}:
-            migration = await typed.prepare(self._instance, self._newer_versions)
-            await typed.with_state(self._instance, self._newer_versions, turn, typed.hooks(self._call_start_hooks))
+            migration = await typed.prepare(self._instance, self._versions.newer)
+            await typed.with_state(self._instance, self._versions.newer, turn, typed.hooks(self._call_start_hooks))
         else:
             await self._call_start_hooks()
         self._kept = None
@@ -405,19 +462,6 @@ class Activation:
 
     def _ended(self, _: object) -> None:
         if not self._has_ended:
-            self._send("stopped", **({} if self._crash is None else {"error": _described(self._crash)}))
+            self._send("stopped", **({} if self._crash is None else {"error": described_error(self._crash)}))
             self._has_ended = True
             self._on_end(self._id)
-
-
-def _described(error: BaseException) -> dict[str, Any]:
-    """The protocol's `error`, without details or a hint that a frame cannot carry."""
-    if not isinstance(error, MeshError):
-        return _exceptions.describe(error)
-    try:
-        described = _exceptions.describe(error)
-        _json.encode_lossy({"answer": {"error": described}}, "the error", InvalidOutput)
-    except Exception as cause:
-        log.warning("the details of a %s were not sent: %s", type(error).__name__, cause)
-        return _exceptions.describe(MeshError(error.code, getattr(error, "message", "")))
-    return described

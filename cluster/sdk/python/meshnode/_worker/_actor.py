@@ -18,6 +18,7 @@ from .._actors._class import HOOKS
 from .._actors._context import ActorContext as ActorContext
 from .._actors._context import given
 from .._actors._methods import Method
+from .._actors._table import Table
 from .._notices import log
 from .._run._options import Retry
 from .._values import _json
@@ -27,6 +28,7 @@ from ._foreign_hooks import check_actor
 from ._typed_turns import TypedTurns
 
 _DAY_MS = 86_400_000
+_KEPT_EVENTS_MAX = 100_000
 Directive = Literal["resume", "restart", "stop"]
 Middleware = Callable[["ActorContext", Any, Callable[[Any], Awaitable[Any]]], Awaitable[Any]]
 """`async def timed(ctx, message, next)`: returns the reply, usually that of `await next(message)`."""
@@ -76,6 +78,8 @@ class ActorOptions:
     retry: Retry | int | None = None
     watchable: bool = False
     safe_rollback: bool = False
+    user: str | None = None
+    kept_events: int | None = None
 
     def contract(self) -> dict[str, Any]:
         if self.version is not None and not (isinstance(self.version, str) and self.version):
@@ -87,6 +91,20 @@ class ActorOptions:
             raise TypeError('safe_rollback is about a version; give @mesh.actor one, such as version="2"')
         flags = {"watchable": self.watchable or None, "safe_rollback": self.safe_rollback or None}
         return given(version=self.version, timeout_ms=timeout, retry=self._retry(), **flags)
+
+    def life(self, path: str) -> dict[str, Any]:
+        """The options that only an actor with methods has."""
+        if (user := self.user) is not None:
+            if not isinstance(user, str) or not user:
+                raise TypeError(f'the user of an actor is a template, such as "{{customer}}", not {user!r}')
+            names = re.findall(r"\{([^{}]*)\}", user)
+            if re.search("[{}]", re.sub(r"\{[^{}]*\}", "", user)) or any(
+                f"{{{n}}}" not in path.split("/") for n in names
+            ):
+                raise ValueError(f"user={user!r} must name only placeholders of the path {path}")
+        if (count := self.kept_events) is not None and not (type(count) is int and 1 <= count <= _KEPT_EVENTS_MAX):
+            raise ValueError(f"kept_events is a number from 1 to {_KEPT_EVENTS_MAX}, not {count!r}")
+        return given(user=user, kept_events=count)
 
     def _retry(self) -> dict[str, Any] | None:
         if (retry := self.retry) is None:
@@ -125,17 +143,20 @@ class ActorDefinition:
             raise ValueError(f"the path of an actor starts with '/', as in /carts/{{user}}; {path!r} does not")
         self.cls, self.path, self.stop, self.middleware = cls, path, stop, tuple(middleware)
         self.name = name or re.sub(r"(?<=[a-z0-9])(?=[A-Z])|_", "-", cls.__name__).strip("-").lower()
-        added = options.contract()
+        added, life = options.contract(), options.life(path)
         self.typed = TypedTurns(cls._actor_class, path, options.version) if issubclass(cls, Actor) else None
         receive = getattr(cls, "on_receive", None)
         if self.typed is not None:
-            added |= self.typed.contract
-        elif any(isinstance(each, Method) for base in cls.__mro__ for each in vars(base).values()):
-            raise TypeError(f"{cls.__name__} has a @method, so declare it as `class {cls.__name__}(Actor[Model])`")
+            added |= self.typed.contract | life
+        elif typed_part := _typed_part(cls) or next(iter(life), None):
+            raise TypeError(f"{cls.__name__} has {typed_part}, so declare it as `class {cls.__name__}(Actor[Model])`")
         elif not callable(receive):
             other = "or the base class Actor and a @method"
             raise TypeError(f"the actor {cls.__name__} needs a method on_receive(self, message, ctx), {other}")
         self.contract = given(name=self.name, path=path, mailbox_limit=mailbox_limit) | added
+        is_for_browsers = any(each.get("browser") for each in added.get("methods", ()))
+        self.needs_tables = bool(life) or "tables" in added or is_for_browsers
+        """Whether only a node with the feature `actor_tables` can serve it."""
         self.has_deadline = self.typed is not None or options.timeout is not None
         # Where the node counts the attempts, a crash of the activation would count against the next message too.
         is_retried = self.typed is not None or options.retry is not None
@@ -176,3 +197,10 @@ class ActorDefinition:
     def params(self, path: str) -> dict[str, str]:
         pairs = zip(self.path.split("/"), path.split("/"), strict=False)
         return {part[1:-1]: unquote(value) for part, value in pairs if part.startswith("{")}
+
+
+def _typed_part(cls: type) -> str | None:
+    """What the class has that only a subclass of `Actor` can use."""
+    members = [each for base in cls.__mro__ for each in vars(base).values()]
+    kinds = (Method, "a @method"), (Table, "a Table")
+    return next((name for kind, name in kinds if any(isinstance(each, kind) for each in members)), None)

@@ -8,6 +8,7 @@ from typing import Any
 from .._actors._awaited import await_hint
 from .._actors._reads import WriteInRead
 from .._errors import InvalidInput, InvalidOutput, MeshError
+from .._notices import log
 from .._values import _exceptions, _json
 
 _DETAILS_BYTES_MAX = 16 << 10
@@ -44,6 +45,19 @@ def turn_error(error: Exception) -> dict[str, Any]:
     if isinstance(error, InvalidInput | InvalidOutput) and error.hint:  # A node replaces the hint of a fault.
         described["message"] += f"; {error.hint}"
     return described | {"details": {name: each for name, each in details.items() if name not in ("traceback", "mro")}}
+
+
+def described_error(error: BaseException) -> dict[str, Any]:
+    """The protocol's `error`, without details or a hint that a frame cannot carry."""
+    if not isinstance(error, MeshError):
+        return _exceptions.describe(error)
+    try:
+        described = _exceptions.describe(error)
+        _json.encode_lossy({"answer": {"error": described}}, "the error", InvalidOutput)
+    except Exception as cause:
+        log.warning("the details of a %s were not sent: %s", type(error).__name__, cause)
+        return _exceptions.describe(MeshError(error.code, getattr(error, "message", "")))
+    return described
 
 
 def _text(hint: object) -> str | None:

@@ -16,8 +16,10 @@ from .._actors._model import NOTES, RESERVED, VERSION
 from .._actors._reads import write_in_read
 from .._actors._renames import missed_rename
 from .._actors._state import Changes, State
-from .._actors._turn import Turn
+from .._actors._turn import Turn, current_turn
+from .._actors._versions import Versions
 from .._errors import InvalidInput, MeshError
+from .._notices import warn_once
 from .._values import _json
 from .._values._annotations import signature_of
 from .._values._exact import check_result
@@ -25,6 +27,7 @@ from .._values._private import LoadedAttributes, loaded_attributes
 from ._turn_errors import Refusal
 
 Action = Callable[[], Awaitable[Any]]
+LARGE_FIELD_BYTES = 256 << 10
 _SCHEMAS_BYTES_MAX = 48 << 10
 """A node stores the definition of an actor in 64 KiB."""
 
@@ -34,6 +37,7 @@ class TypedTurns:
 
     def __init__(self, declared: ActorClass, path: str, version: str | None) -> None:
         self._declared, self._model, self._version = declared, declared.model, version
+        self.tables, self._newest = declared.tables, Versions(version, (), ())
         cls, self._name = declared.cls, declared.cls.__name__
         self._has_migrate, self._has_stop_hook = hasattr(cls, "migrate"), hasattr(cls, "on_stopped")
         if not declared.marked:
@@ -43,17 +47,22 @@ class TypedTurns:
             raise ValueError(f"{self._name} already has the path {declared.pattern}; register a subclass at {path}")
         if self._has_migrate and version is None:
             raise TypeError(f'{self._name}.migrate would never run; give @mesh.actor a version, such as version="2"')
+        for table in (each for each in self.tables.values() if each.migrate and version is None):
+            raise TypeError(f'`migrate` of {table.title} would never run; give @mesh.actor a version, such as "2"')
         if inspect.isfunction(migrate := inspect.getattr_static(cls, "migrate", None)):
             _check_call(migrate, 3, f"{self._name}.migrate must take (self, state, from_version)")
         _check_call(cls, 0, f"{self._name}.__init__ must take no arguments; read the path's from self.ctx.params")
         self._model.check()
         signatures = [signature for signature in map(declared.signature, declared.marked) if signature]
         methods = [each.contract() for each in signatures]
-        if len(_json.encode([methods, self._model.schema])) > _SCHEMAS_BYTES_MAX:
+        tables = [
+            {"name": each.name, "key": each.key.contract, "schema": each.value.schema} for each in self.tables.values()
+        ]
+        if len(_json.encode([methods, self._model.schema, tables])) > _SCHEMAS_BYTES_MAX:
             methods = [each.contract(is_short=True) for each in signatures]
         description = inspect.cleandoc(cls.__doc__) if cls.__doc__ else None
         self.contract = given(description=description, methods=methods, state_schema=self._model.schema)
-        self.contract["migrates"] = self._has_migrate
+        self.contract |= given(migrates=self._has_migrate, tables=tables or None)
         declared.pattern, declared.version = path, version
 
     def call_in(self, envelope: Mapping[str, Any], body: Any) -> Mapping[str, Any] | None:
@@ -113,15 +122,24 @@ class TypedTurns:
 
         return execute
 
-    def newer_state(self, context: ActorContext, newer_versions: Sequence[str]) -> MeshError | None:
-        """The error of a turn that must wait, since one of these versions has stored the state."""
-        if (version := context.state._decoded(VERSION)) not in newer_versions:
+    def versions(self, newer: Sequence[str], compatible: Sequence[str]) -> Versions:
+        """From the lists of an `activate` frame."""
+        if not newer:
+            return self._newest
+        return Versions(self._version, newer, [each for each in newer if each not in compatible])
+
+    def newer_state(self, context: ActorContext, versions: Versions) -> MeshError | None:
+        """The error of a turn that must wait, since a foreign version has stored the state."""
+        if (version := context.state._decoded(VERSION)) not in versions.foreign:
             return None
-        own = "without a version" if self._version is None else f"version {self._version}"
-        problem = f"was stored by the newer version {version}, whose migration this code ({own}) does not know"
-        other = "deploy this code as a new version with a migrate that converts the state back"
-        hint = f"deploy version {version} again, or {other}"
-        return MeshError("newer_state", f"the state of {context.path} {problem}", hint=hint)
+        return versions.postponement(f"the state of {context.path}", version, "state")
+
+    def warn_of_large_fields(self, written: Mapping[str, bytes]) -> None:
+        for key in (key for key, data in written.items() if len(data) > LARGE_FIELD_BYTES):
+            warn_once(
+                f"the field '{key}' of the state of {self._name} has grown past 256 KiB. Each change rewrites all of "
+                "it, and a turn can write at most 1 MiB; keep its items in a Table"
+            )
 
     async def prepare(self, instance: Any, newer_versions: Sequence[str]) -> Changes:
         """Migrates the keys, and stores defaults that another turn would draw differently. Returns these changes."""
@@ -179,11 +197,15 @@ class TypedTurns:
         if not self._has_migrate or not keys or (version := keys._decoded(VERSION)) in (self._version, *newer_versions):
             return False
         old = {key: keys._decoded(key) for key in keys if key not in RESERVED}
+        turn = current_turn.get() or Turn()
+        turn.is_migrating = True
         try:
             with executing(f"{self._name}.migrate"):
                 new = await _threads.invoke_abandonable(instance.migrate, old, version)
         except MeshError as error:  # The message is not to blame, so this must not count as a refusal.
             raise RuntimeError(f"{self._name}.migrate has failed: {error}") from error
+        finally:
+            turn.is_migrating = False
         if not isinstance(new, Mapping):
             raise TypeError(f"{self._name}.migrate must return the new state as a dict, not {new!r:.80}")
         data = _json.decode(_json.encode_result(dict(new), None, "the migrated state", all_fields=True))

@@ -12,7 +12,7 @@ from typing import Any
 
 import aiohttp
 
-from .._actors import _calls
+from .._actors import _calls, _effects
 from .._errors import ConnectionDenied, ConnectionFailed, MeshError, from_wire
 from .._network._address import Address
 from .._network._connection import Connection, Frame, clock
@@ -143,13 +143,20 @@ class Worker:
 
     def check_node(self, node: Address, welcome: Frame) -> MeshError | None:
         """Why the worker cannot serve through this node. A new mesh lacks the feature for a moment, so it waits."""
-        if _calls.FEATURE in welcome.get("features", ()):
+        features = welcome.get("features", ())
+        lacks_tables = _effects.FEATURE not in features and any(each.needs_tables for each in self.actors.values())
+        if _calls.FEATURE in features and not lacks_tables:
             self._lacking_since = None
             return None
         self._lacking_since = self._lacking_since or time.monotonic()
         if time.monotonic() - self._lacking_since < _NEW_MESH_SECONDS:
             return ConnectionFailed(f"the mesh of the node at {node} has not turned its features on")
-        return MeshError("unsupported", "this SDK needs meshnode 0.7.0 or later", hint="upgrade every node of the mesh")
+        problem = "this SDK needs meshnode 0.7.0 or later"
+        if lacks_tables:
+            problem = (
+                "an actor with tables, `user`, `kept_events` or a method for browsers needs meshnode 0.8.0 or later"
+            )
+        return MeshError("unsupported", problem, hint="upgrade every node of the mesh")
 
     async def wait_until_frozen(self, node: Address, connection: Connection) -> None:
         """Returns when the node has stopped responding while its machine keeps the connection, if there is another."""
