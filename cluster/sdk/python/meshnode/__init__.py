@@ -10,6 +10,7 @@ from ._actors._context import ActorContext
 from ._actors._methods import method
 from ._actors._table import BlockingTable, Table
 from ._actors._timers import TimerInfo
+from ._client._actor_reads import ActorEvent
 from ._client._artifacts import ArtifactInfo, Artifacts
 from ._client._bases import Base, BaseInfo
 from ._client._documents import Ingested
@@ -74,6 +75,7 @@ __all__ = [
     "Actor",
     "ActorCall",
     "ActorContext",
+    "ActorEvent",
     "AfterIdle",
     "AfterMessage",
     "AgentContract",

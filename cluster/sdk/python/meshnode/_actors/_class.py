@@ -9,13 +9,12 @@ import re
 import uuid
 from collections.abc import Mapping, Sequence
 from typing import Any
-from urllib.parse import quote
+from urllib.parse import quote, unquote
 
-from .._errors import MeshError
 from .._values._annotations import annotations_of
 from ._limits import check_path
 from ._methods import BoundMethod, Method, Signature
-from ._model import RESERVED, VERSION, StateModel
+from ._model import StateModel
 from ._rows import TableSpec
 from ._table import Table
 
@@ -56,17 +55,6 @@ class ActorClass:
             raise TypeError(f"{owner} has {len(specs)} tables, and the limit is {_TABLES_MAX}")
         return specs
 
-    def read(self, stored: Mapping[str, Any], path: str) -> Any:
-        """The state for an observer, who cannot migrate it. Without the key `VERSION`, its version is unknown."""
-        keys, own = stored.keys() - set(RESERVED), self.model.keys.keys()
-        is_misread = bool(keys - own and own - keys) or (VERSION in stored and hasattr(self.cls, "migrate"))
-        if keys and self.version not in (None, stored.get(VERSION)) and is_misread:
-            other = f"version {stored[VERSION]}" if stored.get(VERSION) else "another version"
-            message = f"{path} has the state of {other}, and {self.cls.__name__} has version {self.version}"
-            hint = "call any of its methods, which migrates it, or watch its path for the stored keys"
-            raise MeshError("unmigrated_state", message, hint=hint)
-        return self.model.load(stored)
-
     def signature(self, name: object) -> Signature | None:
         """That of a function of the class, with or without a mark. It is read on demand, for forward references."""
         if not isinstance(name, str) or name in (*HOOKS, "migrate") or name.startswith("__"):
@@ -79,8 +67,7 @@ class ActorClass:
     def path_of(self, values: tuple[Any, ...], named: Mapping[str, Any]) -> str:
         name = self.cls.__name__
         if self.pattern is None:
-            declared = f'class {name}(Actor, path="/things/{{id}}")'
-            raise TypeError(f"{name} has no path; register it with @mesh.actor(PATH), or declare it as `{declared}`")
+            raise self._without_path()
         placeholders = _placeholders(self.pattern)
         if not named and len(values) == len(placeholders):
             return check_path(_template(self.pattern).format(*map(_segment, placeholders, values)))
@@ -89,6 +76,23 @@ class ActorClass:
             expected = f"{name}.at({', '.join(placeholders)})"
             raise TypeError(f"{name}.at({given:.200}) does not fit the path {self.pattern}; write {expected}")
         return self.path_of((*values, *(named[key] for key in placeholders[len(values) :])), {})
+
+    def pattern_of(self, named: Mapping[str, Any]) -> str:
+        """The path with these values, and a `*` for each other placeholder. A value never becomes a wildcard."""
+        if self.pattern is None:
+            raise self._without_path()
+        if unknown := named.keys() - set(placeholders := _placeholders(self.pattern)):
+            raise TypeError(f"the path {self.pattern} of {self.cls.__name__} has no placeholder {{{min(unknown)}}}")
+        example = self.path_of((), dict.fromkeys(placeholders, 0) | dict(named)).split("/")
+        wild = {f"{{{key}}}" for key in placeholders if key not in named}
+        return "/".join(
+            "*" if part in wild else each for part, each in zip(self.pattern.split("/"), example, strict=True)
+        )
+
+    def _without_path(self) -> TypeError:
+        name = self.cls.__name__
+        declared = f'class {name}(Actor, path="/things/{{id}}")'
+        return TypeError(f"{name} has no path; register it with @mesh.actor(PATH), or declare it as `{declared}`")
 
 
 class ActorRef:
@@ -122,6 +126,11 @@ class ActorRef:
     @staticmethod
     def _class_of(ref: ActorRef) -> ActorClass:
         return ref.__parts[0]
+
+
+def params_of(pattern: str, path: str) -> dict[str, str]:
+    pairs = zip(pattern.split("/"), path.split("/"), strict=False)
+    return {part[1:-1]: unquote(value) for part, value in pairs if part.startswith("{")}
 
 
 @functools.cache

@@ -89,7 +89,7 @@ class Effects:
             self._slots.release()
             raise
         answer = self._reads[number] = self._loop.create_future()
-        frame = await answer
+        frame: Frame = await answer
         self._refuse_if_closed()
         if "error" in frame:
             raise from_wire(frame["error"])

@@ -33,13 +33,14 @@ from ._messages import Messages
 from ._runs import EXACT, Question, Run, chunks_of, completed, outcome
 from ._schedules import Schedules
 from ._sessions import Sessions
+from ._tokens import Tokens
 
 Request = tuple[str, bytes]
 """A route and a body."""
 _CONTRACT_SECONDS = 10
 
 
-class Client(Messages, Schedules, Sessions, Documents):
+class Client(Messages, Schedules, Sessions, Tokens, Documents):
     """The calling half of `AgentMesh`."""
 
     def __init__(

@@ -5,13 +5,20 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+import inspect
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from typing import Any
 
 from .._network._http import ServerEvent
 from ._client import Client
 
+OnGap = Callable[[], object]
 _SETTLE_SECONDS = 5
+
+
+async def report_gap(on_gap: OnGap) -> None:
+    if inspect.isawaitable(result := on_gap()):
+        await result
 
 
 class Listening(Client):

@@ -8,7 +8,7 @@ import os
 import re
 import time
 from dataclasses import dataclass
-from typing import Any, TypeVar, overload
+from typing import Any, Literal, TypeVar, overload
 from urllib.parse import quote
 
 from .._actors._calls import ActorCall, refuse_in_method, take_message
@@ -41,7 +41,18 @@ class Messages(Operations):
         timeout: float = 30,
         delivery: Delivery = "durable",
         idempotency_key: str | None = None,
+        with_position: Literal[False] = False,
     ) -> T: ...
+    @overload
+    async def ask(
+        self,
+        path: ActorCall[T],
+        *,
+        timeout: float = 30,
+        delivery: Delivery = "durable",
+        idempotency_key: str | None = None,
+        with_position: Literal[True],
+    ) -> tuple[T, str | None]: ...
     @overload
     async def ask(
         self,
@@ -62,6 +73,7 @@ class Messages(Operations):
         delivery: Delivery = "durable",
         idempotency_key: str | None = None,
         returns: Any = None,
+        with_position: bool = False,
     ) -> Any:
         """Sends a call or a message to an actor, and returns its reply.
 
@@ -69,13 +81,19 @@ class Messages(Operations):
             count = await mesh.ask("/carts/ann", "tea")
 
         A method's refusal is raised as a `MeshError` with its own code, and a fault that has used all its attempts as
-        `HandlerError`.
+        `HandlerError`. `with_position` returns the reply of a method together with the position at the end of its turn,
+        from which `mesh.events` continues. That is None while the mesh has nodes that know no events.
         """
-        is_typed = returns is None
-        reply = await self._post_message("call", path, message, timeout, delivery, idempotency_key, is_typed=is_typed)
+        if with_position and isinstance(path, str):
+            raise TypeError('only the call of a method has a position, such as Chat.at("ann").page()')
+        key, is_typed = idempotency_key, returns is None
+        reply = await self._post_message("call", path, message, timeout, delivery, key, "", is_typed, with_position)
+        reply, position = reply if with_position else (reply, None)
         if isinstance(path, ActorCall) and returns is None:
-            return path._reply(reply)
-        return _json.convert(reply, _json.adapter_for(returns or Any), f"the reply of {path}", InvalidOutput)
+            reply = path._reply(reply)
+        else:
+            reply = _json.convert(reply, _json.adapter_for(returns or Any), f"the reply of {path}", InvalidOutput)
+        return (reply, position) if with_position else reply
 
     async def tell(
         self,
@@ -103,6 +121,7 @@ class Messages(Operations):
         given: str | None,
         delay: str = "",
         is_typed: bool = False,
+        with_position: bool = False,
     ) -> Any:
         name, query, noted = "ask" if verb == "call" else "tell", "", {}
         is_effect = verb != "call" or not (isinstance(path, ActorCall) and path._is_readonly)
@@ -122,11 +141,14 @@ class Messages(Operations):
         route = f"/v1/{verb}{actor}{query}"
         body = body or marking_generated(_json.encode_input(message, f"the message to {path}"), message)
         exact = _json.encode(noted) if "exact" in noted else None
-        posted = _Message(self._transport, actor, route, body, exact, verb == "call", delivery, delay)
+        posted = _Message(self._transport, actor, route, body, exact, verb == "call", delivery, delay, with_position)
         if current_keys.get() is None and not is_recording():
             return await posted.send(given, timeout)
         send = functools.partial(posted.send_deriving, given, timeout, is_effect)
-        return await recorded(name, route, body, send, is_effect=is_effect)
+        # A result with a position has another form, so a replay must not take the one for the other.
+        return await recorded(
+            f"{name}_with_position" if with_position else name, route, body, send, is_effect=is_effect
+        )
 
 
 @dataclass(slots=True)
@@ -140,6 +162,7 @@ class _Message:
     is_call: bool
     delivery: Delivery
     delay: str
+    with_position: bool
 
     async def send_deriving(self, given: str | None, timeout: float, is_effect: bool) -> Any:
         """Like `send`, with a derived key inside a step or a turn."""
@@ -176,4 +199,6 @@ class _Message:
                 key = error.details["idempotency_key"] = key or request.key or os.urandom(16).hex()
                 error.hint = f"repeat the request with idempotency_key='{key}', so that it has its effect only once"
             raise
+        if self.with_position:
+            return [response.json(), response.headers.get("Meshnode-Position")]
         return response.body if response.headers.get("Content-Type") == "application/octet-stream" else response.json()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import AsyncGenerator
 from datetime import datetime
 from typing import Any, Literal
@@ -11,7 +10,6 @@ from pydantic import BaseModel, ConfigDict, Field
 
 from .._network._http import Transport, segment
 from .._values import _json
-from .._values._durations import Seconds, milliseconds
 from .._values._targets import Target, agent_name
 from .._values._usage import Usage
 from ._bases import Base, BaseInfo
@@ -77,7 +75,7 @@ class Rewind(BaseModel):
 
 
 class BrowserToken(BaseModel):
-    """A token with which a web page takes part in one conversation."""
+    """A token with which a web page takes part in one conversation, or reaches some actors."""
 
     token: str = Field(repr=False)
     expires: datetime
@@ -143,18 +141,6 @@ class Sessions:
         path, body = _path(agent, session) + "/rewind", _json.encode_input(fields, "the message's id")
         options = {"query": {"owner": owner}, "repeatable": False}
         return Rewind.model_validate(await self._transport.change("rewind_session", "POST", path, body, **options))
-
-    async def create_token(
-        self, agent: Target, session: str, *, user: str | None = None, expires_in: Seconds = 3600
-    ) -> BrowserToken:
-        """A token for a browser: `(await mesh.create_token("support", "s1", user="ann")).token`.
-
-        It reaches only this session, lasts for at most a day, and ends with this client's key.
-        """
-        seconds = math.ceil(milliseconds(expires_in) / 1000)
-        fields = {"agent": agent_name(agent), "session": session, "user": user, "expires_in": seconds}
-        response = await self._transport.request("POST", "/v1/tokens", _json.encode_input(fields, "the token"))
-        return BrowserToken.model_validate(response.json())
 
     def get_workspace(self, agent: Target, session: str, *, owner: str | None = None) -> Workspace:
         """A handle to a session's files: `await mesh.get_workspace("coder", "s1").put("./repo")`."""

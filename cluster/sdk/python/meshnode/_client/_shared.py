@@ -17,17 +17,18 @@ from .._network._http import segment
 from .._notices import warn_once
 from .._values import _json
 from . import _subjects
+from ._actor_reads import ActorReads
 from ._artifacts import Artifacts
 from ._entries import has_wildcard, to_bytes
 from ._kv import KVStore
-from ._listening import Listening
+from ._listening import Listening, OnGap
 from ._observe import Observe
 from ._subjects import MeshMessage
 
 _PAYLOAD_BYTES_MAX = 1 << 20
 
 
-class SharedState(Listening):
+class SharedState(Listening, ActorReads):
     instance_id: str
 
     @functools.cached_property
@@ -82,6 +83,7 @@ class SharedState(Listening):
         subject: str | None = None,
         timeout: float | None = None,
         queue_group: str | None = None,
+        on_gap: OnGap | None = None,
     ) -> AsyncGenerator[Any]:
         """Yields the events of a publisher, of all publishers whose names start with `channel.`, or of a subject.
 
@@ -89,7 +91,8 @@ class SharedState(Listening):
                 print(price)
 
         An event is JSON data, or else a string or bytes. The loop ends with the publisher, and a message that reports
-        an error raises it. `timeout` limits the wait for each event.
+        an error raises it. `timeout` limits the wait for each event. Each event comes at most once. If some may be
+        lost, since the loop was too slow or has had to reconnect, it calls `on_gap`, or else logs a warning.
         """
         if agent is not None and subject is not None:
             raise ValueError("'agent' and 'subject' are mutually exclusive")
@@ -106,7 +109,7 @@ class SharedState(Listening):
                 await self._checked_contract(agent, "subscribe")
 
         # The subscription opens meanwhile, so it gets the first event of a publisher that `check` starts.
-        values = _subjects.values_of(self.messages(subject, queue_group=queue_group), subject, timeout)
+        values = _subjects.values_of(self.messages(subject, queue_group=queue_group, on_gap=on_gap), subject, timeout)
         async with contextlib.aclosing(values):
             first = asyncio.ensure_future(anext(values, values))
             try:
@@ -120,6 +123,8 @@ class SharedState(Listening):
             async for value in values:
                 yield value
 
-    def messages(self, subject: str, *, queue_group: str | None = None) -> AsyncGenerator[MeshMessage[bytes]]:
+    def messages(
+        self, subject: str, *, queue_group: str | None = None, on_gap: OnGap | None = None
+    ) -> AsyncGenerator[MeshMessage[bytes]]:
         """Yields every message as it is, with its subject and headers. One member of a queue group gets each."""
-        return _subjects.receive(self, subject, queue_group)
+        return _subjects.receive(self, subject, queue_group, on_gap)

@@ -17,7 +17,7 @@ from .._notices import warn_once
 from .._values import _json
 from .._waiting import wait_for
 from ._entries import content_of
-from ._listening import Listening
+from ._listening import Listening, OnGap, report_gap
 
 T = TypeVar("T")
 END = {"X-Mesh-Stream-End": "true"}
@@ -50,7 +50,9 @@ def events_subject(agent: str) -> str:
     return f"mesh.agent.{agent}.events"
 
 
-async def receive(mesh: Listening, subject: str, group: str | None) -> AsyncGenerator[MeshMessage[bytes]]:
+async def receive(
+    mesh: Listening, subject: str, group: str | None, on_gap: OnGap | None = None
+) -> AsyncGenerator[MeshMessage[bytes]]:
     if not subject:
         raise ValueError("the subject is empty")
     if subject.startswith(("mesh.stream.", "mesh.health.")):
@@ -61,12 +63,21 @@ async def receive(mesh: Listening, subject: str, group: str | None) -> AsyncGene
             await mesh._transport.request("PUT", f"/v1/kv/{LOGS_WANTED}", b"{}")
 
     first = ask_for_logs if subject.startswith("mesh.logs.") else None
+    was_ready = False
     async with contextlib.aclosing(mesh._listen(f"/v1/subjects/{segment(subject)}", first, group=group)) as events:
         async for event in events:
             if event.name == "message":
                 yield MeshMessage(event.data["subject"], event.data["headers"], content_of(event.data))
+            elif event.name == "ready" and not was_ready:
+                was_ready = True
+            elif event.name == "gap" and event.data.get("reason") == "slow":
+                pass  # `dropped` has reported it.
+            elif event.name in ("ready", "dropped", "gap") and on_gap is not None:
+                await report_gap(on_gap)
             elif event.name == "dropped":
                 log.warning("a subscriber of %s is too slow, and lost %d messages", subject, event.data)
+            elif event.name in ("ready", "gap"):
+                log.warning("a subscriber of %s was cut off, and may have lost messages; see `on_gap`", subject)
 
 
 async def values_of(

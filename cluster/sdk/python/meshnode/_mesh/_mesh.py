@@ -11,12 +11,10 @@ import logging
 import os
 import socket
 import sys
-from collections.abc import AsyncGenerator, Callable, Coroutine, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, TypeVar, overload
 
 from .. import _processes, _threads
-from .._actors._actor import Actor
-from .._actors._watch import watch_state
 from .._client._input_errors import with_input_errors
 from .._client._observe import LogLevel
 from .._client._runs import Run
@@ -42,7 +40,6 @@ from ._sources import Host
 
 F = TypeVar("F", bound=Callable[..., Any])
 C = TypeVar("C", bound=type)
-S = TypeVar("S")
 M = TypeVar("M", bound="AgentMesh")
 log = logging.getLogger("meshnode")
 _ATTACH_SECONDS = 30
@@ -211,24 +208,6 @@ class AgentMesh(Host):
             return cls
 
         return register
-
-    @overload
-    def watch(self, actor: type[Actor[S]]) -> AsyncGenerator[S]: ...
-    @overload
-    def watch(self, actor: str) -> AsyncGenerator[dict[str, Any]]: ...
-    async def watch(self, actor: type[Actor[Any]] | str) -> AsyncGenerator[Any]:
-        """Yields an actor's state at once, and again when it changes. It may skip states, but never the latest.
-
-            async for wallet in mesh.watch(Account.at("ann")):
-                print(wallet.balance)
-
-        For a path, it yields the stored keys. It needs an admin, or an actor with `watchable=True`.
-        A state that the class has yet to migrate raises a `MeshError` with the code `unmigrated_state`.
-        """
-        await self._ready()
-        async with contextlib.aclosing(watch_state(self._transport, actor)) as states:
-            async for state in states:
-                yield state
 
     async def send(
         self,

@@ -4,29 +4,33 @@ from __future__ import annotations
 
 import atexit
 import contextlib
+import functools
 import inspect
 import os
 import threading
 import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
-from typing import Any, TypeVar, cast, overload
+from typing import Any, Literal, TypeVar, cast, overload
 
 from .._actors._actor import Actor
 from .._actors._calls import ActorCall
+from .._client._actor_reads import ActorEvent
 from .._client._bases import BaseInfo
 from .._client._documents import Ingested
+from .._client._listening import OnGap
 from .._client._operations import AgentVersion, BulkResult
 from .._client._retries import RetryPreview
 from .._client._runs import Question, Run, RunEvent, RunInfo
 from .._client._schedules import ScheduleInfo
 from .._client._sessions import BrowserToken, Rewind, SessionEntry, SessionInfo
-from .._threads import LoopThread, block, block_iterating
+from .._threads import LoopThread, block, block_iterating, invoke
 from .._values._contract import AgentContract, CatalogEntry
 from .._values._passages import Passage
 from .._values._targets import Target
 from ._mesh import AgentMesh
 
 T = TypeVar("T")
+A = TypeVar("A", bound=Actor[Any])
 _open: weakref.WeakSet[SyncClient] = weakref.WeakSet()
 _with_callbacks: set[SyncClient] = set()
 """Kept until they are closed, so that their callbacks are called."""
@@ -91,7 +95,7 @@ class SyncClient:
     def get_session(self, agent: Target, session: str, **options: Any) -> SessionInfo:
         return self._block(lambda: self._mesh.get_session(agent, session, **options))
 
-    def create_token(self, agent: Target, session: str, **options: Any) -> BrowserToken:
+    def create_token(self, agent: Target | None = None, session: str | None = None, **options: Any) -> BrowserToken:
         return self._block(lambda: self._mesh.create_token(agent, session, **options))
 
     def rename_session(self, agent: Target, session: str, title: str | None, **options: Any) -> str | None:
@@ -160,7 +164,13 @@ class SyncClient:
         return self._block(self._mesh.workers)
 
     @overload
-    def ask(self, path: ActorCall[T], *, timeout: float = 30, **options: Any) -> T: ...
+    def ask(
+        self, path: ActorCall[T], *, timeout: float = 30, with_position: Literal[False] = False, **options: Any
+    ) -> T: ...
+    @overload
+    def ask(
+        self, path: ActorCall[T], *, timeout: float = 30, with_position: Literal[True], **options: Any
+    ) -> tuple[T, str | None]: ...
     @overload
     def ask(self, path: str, message: Any = None, timeout: float = 30, **options: Any) -> Any: ...
     def ask(self, path: str | ActorCall[Any], message: Any = None, timeout: float = 30, **options: Any) -> Any:
@@ -176,11 +186,22 @@ class SyncClient:
     def watch(self, actor: type[Actor[Any]] | str) -> Iterator[Any]:
         return self._iterate(lambda: self._mesh.watch(actor))
 
+    def actors(self, cls: type[A], /, **params: object) -> Iterator[tuple[type[A], Any]]:
+        return self._iterate(lambda: self._mesh.actors(cls, **params))
+
+    def exists(self, actor: type[Actor[Any]] | str) -> bool:
+        return self._block(lambda: self._mesh.exists(actor))
+
+    def events(
+        self, actor: type[Actor[Any]] | str, *, after: str | None = None, on_gap: OnGap | None = None
+    ) -> Iterator[ActorEvent]:
+        return self._iterate(lambda: self._mesh.events(actor, after=after, on_gap=_in_thread(on_gap)))
+
     def publish(self, subject: str, payload: Any, **options: Any) -> None:
         self._block(lambda: self._mesh.publish(subject, payload, **options))
 
-    def subscribe(self, **options: Any) -> Iterator[Any]:
-        return self._iterate(lambda: self._mesh.subscribe(**options))
+    def subscribe(self, *, on_gap: OnGap | None = None, **options: Any) -> Iterator[Any]:
+        return self._iterate(lambda: self._mesh.subscribe(on_gap=_in_thread(on_gap), **options))
 
     @property
     def url(self) -> str:
@@ -201,6 +222,11 @@ class SyncClient:
 
     def _iterate(self, start: Callable[[], AsyncIterator[T]]) -> Iterator[T]:
         yield from block_iterating(self._thread.loop, start)  # As a generator, it keeps the client open.
+
+
+def _in_thread(on_gap: OnGap | None) -> OnGap | None:
+    """Outside the client's event loop, a callback may use the client."""
+    return None if on_gap is None else functools.partial(invoke, on_gap)
 
 
 def _close_dropped(thread: LoopThread, mesh: AgentMesh) -> None:

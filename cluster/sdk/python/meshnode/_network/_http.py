@@ -18,6 +18,7 @@ import aiohttp
 from yarl import URL
 
 from .._errors import ConnectionFailed, MeshError
+from .._notices import warn_once
 from .._recording import recorded
 from .._waiting import wait_for
 from ._address import Address
@@ -181,13 +182,16 @@ class Transport:
         after: str | None = None,
         resume_at: Callable[[], str] | None = None,
         has_ended: Callable[[float | None], Awaitable[bool]] | None = None,
+        raises_overload: bool = False,
     ) -> AsyncGenerator[ServerEvent]:
         """Events until the caller stops reading; a stream that ends or breaks is resumed with `Last-Event-ID`.
 
         With a `body` the stream starts with a POST, and `resume_at` gives the path to GET after its first event.
         `has_ended` takes a timeout, and says whether the source makes no more events. The stream then ends with them.
+        With `raises_overload`, a stream that no node has room for fails. One that has begun waits, with a warning.
         """
         deadline, failures, is_complete = Deadline(timeout, f"reading {path}"), 0, False
+        has_begun = False
         while True:
             node, first = self.nodes[0], after
             if after is not None and resume_at is not None:
@@ -200,7 +204,7 @@ class Transport:
                     async for data in pieces:
                         for event in parser.feed(data):
                             after, failures, deadline.cause = event.id or after, 0, None
-                            deadline.was_refused = False
+                            deadline.was_refused, has_begun = False, True
                             yield event
                 # A stopping node also ends a stream without an event. Only one that began after the end is proof.
                 if has_ended is not None and after == first:
@@ -211,6 +215,11 @@ class Transport:
                 raise ConnectionResetError("the event stream ended early")
             except (Busy, *NETWORK_ERRORS) as error:
                 failures += 1
+                if raises_overload and isinstance(error, Busy) and error.error.code == "overloaded":
+                    if has_begun:
+                        warn_once(f"the stream {path} is interrupted: {error.error.message}; trying again")
+                    elif failures >= len(self.nodes):
+                        raise error.error from None
                 await self._recover(node, error, failures, deadline, repeatable)
 
     async def websocket(self, node: Address, path: str) -> aiohttp.ClientWebSocketResponse:

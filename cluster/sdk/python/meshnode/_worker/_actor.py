@@ -8,13 +8,12 @@ import sys
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Literal
-from urllib.parse import unquote
 
 from pydantic import PydanticUserError
 
 from .. import _threads
 from .._actors._actor import Actor
-from .._actors._class import HOOKS
+from .._actors._class import HOOKS, params_of
 from .._actors._context import ActorContext as ActorContext
 from .._actors._context import given
 from .._actors._methods import Method
@@ -195,8 +194,7 @@ class ActorDefinition:
         return [name for name, each in functions.items() if inspect.isfunction(each) and not _threads.is_async(each)]
 
     def params(self, path: str) -> dict[str, str]:
-        pairs = zip(self.path.split("/"), path.split("/"), strict=False)
-        return {part[1:-1]: unquote(value) for part, value in pairs if part.startswith("{")}
+        return params_of(self.path, path)
 
 
 def _typed_part(cls: type) -> str | None:

@@ -12,11 +12,11 @@ from .._actors._calls import InvalidPath, executing
 from .._actors._class import ActorClass
 from .._actors._context import ActorContext, given
 from .._actors._draft import Draft
-from .._actors._model import NOTES, RESERVED, VERSION
+from .._actors._migration import migrate
+from .._actors._model import VERSION
 from .._actors._reads import write_in_read
-from .._actors._renames import missed_rename
 from .._actors._state import Changes, State
-from .._actors._turn import Turn, current_turn
+from .._actors._turn import Turn
 from .._actors._versions import Versions
 from .._errors import InvalidInput, MeshError
 from .._notices import warn_once
@@ -49,8 +49,8 @@ class TypedTurns:
             raise TypeError(f'{self._name}.migrate would never run; give @mesh.actor a version, such as version="2"')
         for table in (each for each in self.tables.values() if each.migrate and version is None):
             raise TypeError(f'`migrate` of {table.title} would never run; give @mesh.actor a version, such as "2"')
-        if inspect.isfunction(migrate := inspect.getattr_static(cls, "migrate", None)):
-            _check_call(migrate, 3, f"{self._name}.migrate must take (self, state, from_version)")
+        if inspect.isfunction(function := inspect.getattr_static(cls, "migrate", None)):
+            _check_call(function, 3, f"{self._name}.migrate must take (self, state, from_version)")
         _check_call(cls, 0, f"{self._name}.__init__ must take no arguments; read the path's from self.ctx.params")
         self._model.check()
         signatures = [signature for signature in map(declared.signature, declared.marked) if signature]
@@ -194,31 +194,9 @@ class TypedTurns:
     async def _migrate(self, instance: Any, newer_versions: Sequence[str]) -> bool:
         """Converts the keys if they are of an earlier version, and tells whether it has."""
         keys: State = instance.ctx.state
-        if not self._has_migrate or not keys or (version := keys._decoded(VERSION)) in (self._version, *newer_versions):
+        if not self._has_migrate or not keys or keys._decoded(VERSION) in (self._version, *newer_versions):
             return False
-        old = {key: keys._decoded(key) for key in keys if key not in RESERVED}
-        turn = current_turn.get() or Turn()
-        turn.is_migrating = True
-        try:
-            with executing(f"{self._name}.migrate"):
-                new = await _threads.invoke_abandonable(instance.migrate, old, version)
-        except MeshError as error:  # The message is not to blame, so this must not count as a refusal.
-            raise RuntimeError(f"{self._name}.migrate has failed: {error}") from error
-        finally:
-            turn.is_migrating = False
-        if not isinstance(new, Mapping):
-            raise TypeError(f"{self._name}.migrate must return the new state as a dict, not {new!r:.80}")
-        data = _json.decode(_json.encode_result(dict(new), None, "the migrated state", all_fields=True))
-        notes = self._model.migrated_notes(keys._decoded(NOTES) or {}, new, data)
-        keys.clear()
-        keys.update(data | {VERSION: self._version} | ({NOTES: notes} if notes else {}))
-        self._load(instance.ctx, (), is_migrated=True)
-        fields = {key: keys._decoded(key) for key in keys if key not in RESERVED}
-        if problem := missed_rename(self._model, fields):
-            fix = "move the value to its field, or remove the key in `migrate`"
-            raise ValueError(
-                f"what {self._name}.migrate has returned for from_version={version!r} has {problem}; {fix}"
-            )
+        await migrate(self._declared, instance, self._version, lambda: self._load(instance.ctx, (), is_migrated=True))
         return True
 
 

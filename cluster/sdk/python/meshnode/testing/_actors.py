@@ -4,17 +4,22 @@ from __future__ import annotations
 
 import asyncio
 import math
+import re
 import time
+from collections import defaultdict
 from typing import Any, Protocol
 
+from .._actors._class import params_of
 from .._derived_keys import digest
 from .._errors import from_actor
 from .._network._connection import Frame
+from ._events import FakeEvents
 from ._keys import MessageKeys
 from ._mailboxes import Mailbox
 from ._messages import DeadLetter, Message, Rules, callback, exceeded_limit, handler_failed
 from ._peer import Peer
 from ._runs import FakeRun, RunHost, context_with, failure
+from ._tables import FakeTables
 
 
 class ActorHost(RunHost, Protocol):
@@ -22,7 +27,9 @@ class ActorHost(RunHost, Protocol):
 
     peers: list[Peer]
     dead_letters: list[DeadLetter]
+    actors: dict[str, FakeActor]
     _actor_contracts: dict[str, Frame]
+    _actor_versions: defaultdict[str, dict[str, None]]
 
     def actor(self, path: str) -> FakeActor | None: ...
     def work(self) -> None: ...
@@ -36,6 +43,7 @@ class FakeActor:
         self.changed = asyncio.Event()
         self.peer: Peer | None = None
         self.mailbox = Mailbox()
+        self.tables, self.events = FakeTables(), FakeEvents()
         self.keys = MessageKeys()
         self.crashes: list[str | None] = []
         """The methods whose next turns crash before they commit. None stands for any."""
@@ -45,7 +53,8 @@ class FakeActor:
         self._turn_ends = 0.0
         self._retry_at = 0.0
         """When the first message has its next attempt, or 0 if it does not wait for one."""
-        self._started: list[tuple[FakeRun, Frame]] = []
+        self._started: list[tuple[FakeRun, Frame, int]] = []
+        """Each with its request, and the life that has made that."""
 
     @property
     def contract(self) -> Frame:
@@ -54,6 +63,10 @@ class FakeActor:
     @property
     def rules(self) -> Rules:
         return Rules(self.contract)
+
+    @property
+    def exists(self) -> bool:
+        return bool(self.state or self.tables or self.mailbox.timers)
 
     @property
     def is_busy(self) -> bool:
@@ -72,7 +85,11 @@ class FakeActor:
         return [*self.mailbox.due_times(), *waits, *(message.expires for message in self.mailbox.messages)]
 
     def post(self, message: Message) -> None:
-        self.mailbox.post(message, self.node.now())
+        if message.life in (None, self.events.life):
+            self.mailbox.post(message, self.node.now())
+        elif message.kind == "failure":
+            letter = DeadLetter(self.path, message.kind, message.method, message.body, from_actor(message.body))
+            self.node.dead_letters.append(letter)
 
     def work(self) -> None:
         """Fires what is due, and starts the next turn."""
@@ -107,6 +124,9 @@ class FakeActor:
         self.peer = self.current = None
 
     def receive(self, frame: Frame) -> None:
+        if frame["type"] == "read" and self.peer is not None:
+            found = {"timers": self.mailbox.listed()} if frame.get("timers") else self.tables.read(frame)
+            return self.peer.send({"type": "rows", "id": self._id, "read": frame["read"], **found})
         message, self.current = self.current, None
         if message is None or frame["type"] != "answer":
             self.interrupt()
@@ -135,7 +155,7 @@ class FakeActor:
             if self.peer is None:
                 return
             self._id, state = self.peer.add(self), {"state": self.state}
-            self.peer.send({"type": "activate", "id": self._id, "actor": self.name, "path": self.path})
+            self.peer.send({"type": "activate", "id": self._id, "actor": self.name, "path": self.path, "lives": True})
         self.current, self._turn_ends = message, self.node.now() + self.rules.timeout
         envelope = {"v": 1, "id": message.id, "kind": message.kind, "path": self.path, "sender": ""}
         envelope |= {"body": message.body, **message.fields}
@@ -175,58 +195,81 @@ class FakeActor:
         for key in frame.get("delete", ()):
             self.state.pop(key, None)
         if frame.get("set") or frame.get("delete"):
-            self.version += 1
-            self.changed.set()
-            self.changed = asyncio.Event()
-        self._end(message, {"reply": answer.get("reply")})
+            self._note_change()
+        self.tables.commit(answer.get("rows", ()))
+        self.events.publish(answer.get("emit", ()), self.rules.kept_events)
+        self._end(message, {"reply": answer.get("reply"), "position": self.events.position})
         for timer in answer.get("timers", ()):
             self.mailbox.change_timer(timer, self.node.now())
         for send in answer.get("send", ()):
             self._send(send)
         for index, start in enumerate(answer.get("start", ())):
-            self._start(start, digest("actor-run", self.path, message.id, str(index)))
+            self._start(start, digest("actor-run", self.path, message.id, str(index)), message)
+        if answer.get("destroy"):
+            self._end_life()
+
+    def _note_change(self) -> None:
+        self.version += 1
+        self.changed.set()
+        self.changed = asyncio.Event()
+
+    def _end_life(self) -> None:
+        self.deactivate()
+        self.state, self.tables = {}, FakeTables()
+        self.events.end_life()
+        self.mailbox.end_life()
+        for waiting in [each for each in self.mailbox.messages if each.life is not None]:
+            self.mailbox.messages.remove(waiting)
+            self.post(waiting)
+        self._note_change()
 
     def _send(self, send: Frame) -> None:
         if (target := self.node.actor(send["to"])) is None:
             return
+        life = self.events.life
 
         def ended(outcome: Frame) -> None:
             fields = {"sender": target.path, **({"ref": send["ref"]} if "ref" in send else {})}
             if not send.get("ask"):
-                self._call_back(send, outcome, target.path)
+                self._call_back(send, outcome, target.path, life)
             elif error := outcome.get("error"):
                 self.post(Message("failure", error["message"], fields))
             else:
                 self.post(Message("reply", outcome["reply"], fields))
 
-        message = Message("ask" if send.get("ask") else "tell", send.get("body"), {"sender": self.path}, on_end=ended)
+        origin = {"sender": self.path, "caller": {"actor": self.path}}
+        message = Message("ask" if send.get("ask") else "tell", send.get("body"), origin, on_end=ended)
         message.due = self.node.now() + send.get("after_ms", 0) / 1000
         message.expires = message.due + send.get("expires_ms", math.inf) / 1000
         message.is_awaited, message.has_on_error = bool(send.get("ask")), "on_error" in send
         target.post(message)
 
-    def _start(self, start: Frame, id: str) -> None:
+    def _start(self, start: Frame, id: str, message: Message) -> None:
         if start["agent"] in self.node.contracts:
             request = {"input": start.get("input"), "session": start.get("session"), "actor": self.path}
             request["context"] = context_with(None, start)
-            self._started.append((FakeRun(self.node, start["agent"], request, id=id), start))
+            params = params_of(self.contract["path"], self.path)
+            own = re.sub("{(.*?)}", lambda hole: params[hole[1]], self.contract.get("user", ""))
+            request["user"] = start.get("user") or own or message.fields.get("caller", {}).get("user")
+            self._started.append((FakeRun(self.node, start["agent"], request, id=id), start, self.events.life))
             return
         refusal = failure("not_found", f"there is no agent '{start['agent']}'")
         refusal["error"]["details"] = {"run": id}
         if "on_error" not in start:
             self.node.dead_letters.append(DeadLetter(self.path, "tell", None, start, from_actor(refusal["error"])))
-        self._call_back(start, refusal, "")
+        self._call_back(start, refusal, "", self.events.life)
 
     def _hear_runs(self) -> None:
-        for run, start in list(self._started):
+        for run, start, life in list(self._started):
             if (outcome := run.latest().outcome) is not None:
-                self._started.remove((run, start))
+                self._started.remove((run, start, life))
                 if outcome["status"] == "canceled":
                     outcome = failure("canceled", f"run {run.id} was canceled")
                 if error := outcome.get("error"):
                     error = {**error, "details": {**error.get("details", {}), "run": run.id}}
-                self._call_back(start, {"reply": outcome.get("output"), "error": error}, "")
+                self._call_back(start, {"reply": outcome.get("output"), "error": error}, "", life)
 
-    def _call_back(self, request: Frame, outcome: Frame, sender: str) -> None:
+    def _call_back(self, request: Frame, outcome: Frame, sender: str, life: int) -> None:
         if (message := callback(request, outcome, sender)) is not None:
+            message.life = life
             self.post(message)

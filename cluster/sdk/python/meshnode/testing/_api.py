@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import json
 from typing import Protocol
 
@@ -11,8 +12,10 @@ from .._network._connection import Frame
 from ._actor_calls import ActorRoutes
 from ._actors import ActorHost
 from ._further_tries import continue_child
+from ._responses import lacking, refusal
 from ._runs import FakeRun
 from ._schemas import fits, violations
+from ._tokens import FakeTokens
 
 
 class Served(ActorHost, Protocol):
@@ -24,7 +27,9 @@ class Served(ActorHost, Protocol):
 
 
 def add_routes(node: Served) -> None:
-    api, actors = _API(node), ActorRoutes(node)
+    tokens = FakeTokens(node)
+    api, actors = _API(node), ActorRoutes(node, tokens)
+    node.app.middlewares.append(web.middleware(functools.partial(tokens.admit)))
     node.app.add_routes(
         [
             web.get("/v1/agents", api.agents),
@@ -47,21 +52,16 @@ def add_routes(node: Served) -> None:
             web.post("/v1/subjects/{subject}", api.publish),
             web.post("/v1/{verb:call|send}/{path:.*}", actors.message),
             web.get("/v1/watch/{path:.*}", actors.watch),
+            web.get("/v1/events/{path:.*}", actors.events),
+            web.get("/v1/exists/{path:.*}", actors.exists),
+            web.get("/v1/states", actors.states),
+            web.post("/v1/tokens", tokens.create),
         ]
     )
 
 
-def _refusal(kind: type[web.HTTPError], code: str, message: str, accepted: str = "no") -> web.HTTPError:
-    error = {"code": code, "message": message, "accepted": accepted}
-    return kind(text=json.dumps({"error": error}), content_type="application/json")
-
-
 async def _unsupported(request: web.Request) -> web.Response:
     raise lacking(f"{request.method} {request.path}")
-
-
-def lacking(what: str) -> web.HTTPError:
-    return _refusal(web.HTTPBadRequest, "unsupported", f"FakeNode does not have {what}; use mesh.local()")
 
 
 def _matches(view: Frame, name: str, value: str) -> bool:
@@ -115,13 +115,13 @@ class _API:
                 raise lacking("webhook")
             if problems := "; ".join(violations(body.get("input"), self._node.contracts[name].get("input_schema"))):
                 message = f"the input breaks the contract of {name}: {problems}"
-                raise _refusal(web.HTTPBadRequest, "invalid_argument", message)
+                raise refusal(web.HTTPBadRequest, "invalid_argument", message)
             run = FakeRun(self._node, name, body)
             if key:
                 self._node.keys[name, key] = run
             self._node.work()
         elif _identity(await request.json()) != _identity(run.request):
-            raise _refusal(web.HTTPConflict, "conflict", f"this idempotency key belongs to run {run.id}, which differs")
+            raise refusal(web.HTTPConflict, "conflict", f"this idempotency key belongs to run {run.id}, which differs")
         if request.headers.get("Accept") == "text/event-stream":
             return await self._stream(request, run)
         if request.headers.get("Prefer") == "respond-async":
@@ -132,7 +132,7 @@ class _API:
 
     async def files(self, request: web.Request) -> web.Response:
         if "shared" in request.query:
-            raise _refusal(web.HTTPBadRequest, "invalid_argument", "FakeNode shares files only within its process")
+            raise refusal(web.HTTPBadRequest, "invalid_argument", "FakeNode shares files only within its process")
         stored = self._node.files[request.match_info["name"], request.query.get("session")]
         if (wanted := request.match_info.get("path")) is None:
             files = [
@@ -140,7 +140,7 @@ class _API:
             ]
             return web.json_response({"files": files})
         if wanted not in stored:
-            raise _refusal(web.HTTPNotFound, "not_found", f"there is no file /state/{wanted}")
+            raise refusal(web.HTTPNotFound, "not_found", f"there is no file /state/{wanted}")
         return web.Response(body=stored[wanted])
 
     async def runs(self, request: web.Request) -> web.Response:
@@ -168,7 +168,7 @@ class _API:
         if earlier is None or earlier.view()["status"] != "failed" or any((await request.json()).values()):
             return await _unsupported(request)
         if earlier.retried_as:
-            raise _refusal(web.HTTPConflict, "conflict", f"run {earlier.id} was already retried")
+            raise refusal(web.HTTPConflict, "conflict", f"run {earlier.id} was already retried")
         start = {name: value for name, value in earlier.request.items() if name != "continued_from"}
         continue_child(run := FakeRun(self._node, earlier.agent, start), earlier)
         earlier.retried_as = run.id
@@ -180,7 +180,7 @@ class _API:
         run, key = self._run(request).latest(), request.headers.get("Idempotency-Key", "")
         if not key or (name, key) not in run.signal_keys:
             if run.outcome is not None or run.undoing:
-                raise _refusal(web.HTTPConflict, "conflict", f"run {run.id} has ended, and takes no signal")
+                raise refusal(web.HTTPConflict, "conflict", f"run {run.id} has ended, and takes no signal")
             run.signal_keys.add((name, key))
             run.signal(name, body.get("input"))
         return web.json_response({"run": run.id, "name": name}, status=202)
@@ -189,13 +189,13 @@ class _API:
         run, body = self._run(request).latest(), await request.json()
         questions = [each for each in run.questions() if body.get("question") in (None, each["id"])]
         if not questions:
-            raise _refusal(web.HTTPConflict, "conflict", "the question is not open")
+            raise refusal(web.HTTPConflict, "conflict", "the question is not open")
         if len(questions) > 1:
-            raise _refusal(web.HTTPBadRequest, "invalid_argument", "several questions are open; name one")
+            raise refusal(web.HTTPBadRequest, "invalid_argument", "several questions are open; name one")
         asking, schema = self._node.runs[questions[0]["run"]], questions[0]["schema"]
         if not fits(body.get("input"), asking.steps[questions[0]["step"]].frame.get("accepts", schema)):
             message = f"the answer is invalid; the question is still open, and expects {json.dumps(schema)[:400]}"
-            raise _refusal(web.HTTPBadRequest, "invalid_argument", message)
+            raise refusal(web.HTTPBadRequest, "invalid_argument", message)
         answer = {name: body.get(name) for name in ("input", "by", "comment")}
         asking.resolve(questions[0]["step"], {"value": answer})
         return web.json_response(run.view())
@@ -207,13 +207,13 @@ class _API:
 
     def _contract(self, name: str) -> Frame:
         if name not in self._node.contracts:
-            raise _refusal(web.HTTPNotFound, "not_found", f"there is no agent '{name}'")
+            raise refusal(web.HTTPNotFound, "not_found", f"there is no agent '{name}'")
         workers = sum(peer.serves(name) for peer in self._node.peers)
         return {**self._node.contracts[name], "kind": "Function", "workers": workers}
 
     def _run(self, request: web.Request) -> FakeRun:
         if (run := self._node.runs.get(request.match_info["id"])) is None:
-            raise _refusal(web.HTTPNotFound, "not_found", f"there is no run '{request.match_info['id']}'")
+            raise refusal(web.HTTPNotFound, "not_found", f"there is no run '{request.match_info['id']}'")
         return run
 
     async def _stream(self, request: web.Request, run: FakeRun) -> web.StreamResponse:

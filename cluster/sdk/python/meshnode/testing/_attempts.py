@@ -51,7 +51,7 @@ class FakeAttempt:
         while root.parent is not None:
             root = root.parent
         if "actor" in root.request:
-            given["actor"] = root.request["actor"]
+            given["actor"], given["actor_owner"] = root.request["actor"], None
         given["conversation"] = given["derives_keys"] = True
         given["keeps_answers"] = "kept_answers" in peer.hello.get("features", ())
         given["diagnostics"], run.reports.difference = True, None

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import time
 
-from .._actors._cron import next_occurrence
+from .._actors._timers import first_due
 from .._network._connection import Frame
 from ._messages import Message
 
-_SCHEDULE = ("every_ms", "cron")
+_SCHEDULE = ("every_ms", "cron", "timezone")
 _REPEATS_MAX = 20
 
 
@@ -40,7 +40,7 @@ class Mailbox:
             if every := timer.get("every_ms", 0) / 1000:
                 self.timers[name] = (due + every * ((now - due) // every + 1), timer)
             elif "cron" in timer:
-                self.timers[name] = (next_occurrence(timer["cron"], now), timer)
+                self.timers[name] = (first_due(timer, now), timer)
             if not self._ticks(name):
                 arrived.append(Message("timer", timer.get("body"), {"timer": name}, due=due))
         self.messages += sorted(arrived, key=lambda message: message.due)
@@ -50,15 +50,26 @@ class Mailbox:
         if not timer.get("replace", True) and (name in self.timers or self._ticks(name)):
             return
         _, old = self.timers.pop(name, (0, {}))
-        if not any(field in timer and timer[field] == old.get(field) for field in _SCHEDULE):
+        schedule = [timer.get(field) for field in _SCHEDULE]
+        if not any(schedule) or schedule != [old.get(field) for field in _SCHEDULE]:
             for tick in self._ticks(name):
                 self.messages.remove(tick)
         if "at_ms" in timer:
             self._set_dated(name, timer["at_ms"] / 1000, timer, now)
-        elif "cron" in timer:
-            self.timers[name] = (next_occurrence(timer["cron"], now), timer)
         elif not timer.get("cancel"):
-            self.timers[name] = (now + timer["after_ms" if "after_ms" in timer else "every_ms"] / 1000, timer)
+            self.timers[name] = (first_due(timer, now), timer)
+
+    def listed(self) -> list[Frame]:
+        """The timers, as a `rows` frame has them."""
+        return [
+            {"name": name, "due_ms": round(due * 1000), **{each: timer[each] for each in _SCHEDULE if each in timer}}
+            for name, (due, timer) in self.timers.items()
+        ]
+
+    def end_life(self) -> None:
+        """Removes the timers with their ticks. Other messages reach the next life."""
+        self.timers.clear()
+        self.messages = [message for message in self.messages if message.kind != "timer"]
 
     def _set_dated(self, name: str, due: float, timer: Frame, now: float) -> None:
         last, count = self._overdue.pop(name, (0, 0))

@@ -16,6 +16,8 @@ BODY_BYTES_MAX = 1 << 20
 """The limit of a message, of a reply, and of the effects of one turn."""
 _STATE_BYTES_MAX = 16 << 20
 _STATE_KEYS_MAX = 1024
+_CHANGES_MAX = 1024
+_EFFECTS = {"send": "its messages", "timers": "its timers", "start": "its runs"}
 _RETRY = {"attempts": 10, "first_ms": 100, "max_ms": 300_000, "factor": 3}
 _TIMEOUT_MS = 30_000
 _RELEASED_DELIVERIES_MAX = 5
@@ -36,6 +38,8 @@ class Message:
     """A client, a run or an untyped `ask` gets its error, so it does not become a dead letter."""
     has_on_error: bool = False
     is_ephemeral: bool = False
+    life: int | None = None
+    """That of the actor that has asked for this callback."""
     faults: int = 0
     errors: int = 0
     """The faults that were not crashes or timeouts."""
@@ -67,6 +71,7 @@ class Rules:
         self.timeout: float = contract.get("timeout_ms", _TIMEOUT_MS if "methods" in contract else math.inf) / 1000
         self.reads = {each["name"] for each in contract.get("methods", ()) if each.get("readonly")}
         self.mailbox_limit: int = contract.get("mailbox_limit", 10_000)
+        self.kept_events: int = contract.get("kept_events", 1000)
         self._retry = _RETRY | contract.get("retry", {})
 
     def pause(self, faults: int) -> float | None:
@@ -85,8 +90,19 @@ def exceeded_limit(frame: Frame, state: Frame) -> str | None:
     after = {key: value for key, value in state.items() if key not in frame.get("delete", ())} | written
     if len(_json.encode(answer.get("reply"))) > BODY_BYTES_MAX:
         return "its reply has more than 1 MiB"
-    if len(_json.encode([written, *(answer.get(name) for name in ("send", "timers", "start"))])) > BODY_BYTES_MAX:
-        return "its state, messages and timers have more than 1 MiB together"
+    rows, events = answer.get("rows", ()), [each for each in answer.get("emit", ()) if each.get("keep", True)]
+    sizes = {f"the field '{key}'": len(_json.encode(value)) for key, value in written.items()}
+    for name, part in [
+        *((f"the table '{row['table']}'", row) for row in rows),
+        *(("its events", each) for each in answer.get("emit", ())),
+        *((name, answer[key]) for key, name in _EFFECTS.items() if key in answer),
+    ]:
+        sizes[name] = sizes.get(name, 0) + len(_json.encode(part))
+    if sum(sizes.values()) > BODY_BYTES_MAX:
+        largest = max(sizes, key=sizes.__getitem__)
+        return f"it writes more than 1 MiB, of which {sizes[largest]} bytes are for {largest}"
+    if len(written) + len(frame.get("delete", ())) + len(rows) + len(events) > _CHANGES_MAX:
+        return f"it has more than {_CHANGES_MAX} changes of fields, rows and events"
     if written and (len(after) > _STATE_KEYS_MAX or len(_json.encode(after)) > _STATE_BYTES_MAX):
         return f"its state has more than {_STATE_KEYS_MAX} keys or 16 MiB"
     return None

@@ -17,15 +17,17 @@ from aiohttp import web
 
 from .._actors._actor import Actor
 from .._actors._class import ActorRef
+from .._actors._table import Table
 from .._mesh._local import serving_through
-from .._mesh._mesh import AgentMesh
+from .._mesh._mesh import AgentMesh, Mesh
+from .._network._address import Address
 from .._network._connection import Frame
 from .._network._http import MESSAGE_BYTES_MAX
 from .._state import _volume
 from .._state._files import in_process
 from ._actor_calls import call_from_run
 from ._actors import FakeActor
-from ._api import add_routes, lacking
+from ._api import add_routes
 from ._attempts import FakeAttempt
 from ._messages import DeadLetter
 from ._model import ChatRequest, FakeModel, MCPTools, Replies
@@ -33,11 +35,15 @@ from ._pacing import Pacing
 from ._peer import Peer
 from ._pipelines import FakePipelines, Texts
 from ._replay import version_of
+from ._responses import lacking
 from ._runs import Boundary, FakeRun, failure
 from ._store import FakeStore
+from ._tables import order
 from ._volumes import FakeVolume
 
 S = TypeVar("S")
+K = TypeVar("K")
+V = TypeVar("V")
 _TICK_SECONDS = 0.005
 _QUIET_SECONDS = 0.02
 _SETTLE_SECONDS = 0.001
@@ -73,7 +79,7 @@ class FakeNode:
     full mailbox, or order messages by priority, and a run whose code has diverged fails instead of stalling. Its
     sessions keep only the runs that completed, and it never shortens a conversation. It refuses what operates runs:
     a retry with options, bulk changes, versions, schedules, bases, `on_busy`, `worker --check` and the methods for
-    sessions. Its retry of a failed run matches steps only by their keys.
+    sessions. Its tokens have no rate limit. Its retry of a failed run matches steps only by their keys.
     """
 
     def __init__(
@@ -99,6 +105,7 @@ class FakeNode:
         self.peers: list[Peer] = []
         self._patterns: dict[str, str] = {}
         self._actor_contracts: dict[str, Frame] = {}
+        self._actor_versions: defaultdict[str, dict[str, None]] = defaultdict(dict)
         self._offset = 0.0
         self._exits = contextlib.AsyncExitStack()
         self.runs: dict[str, FakeRun] = {}
@@ -211,6 +218,19 @@ class FakeNode:
     def state(self, actor: type[Actor[S]]) -> S:
         """What an actor has committed: `node.state(Account.at("ann")).balance`."""
         return cast(S, ActorRef._class_of(cast(ActorRef, actor)).model.load(self._existing(actor).state))
+
+    def rows(self, actor: type[Actor[Any]], table: Table[K, V]) -> dict[K, V]:
+        """The committed rows of a table, in order: `node.rows(Conversation.at("ann"), Conversation.messages)`."""
+        spec = ActorRef._class_of(cast(ActorRef, actor)).tables[table]
+        rows = self._existing(actor).tables.rows[spec.name]
+        values = {key: spec.value.load(rows[key]["value"], rows[key].get("exact")) for key in sorted(rows, key=order)}
+        return {cast(K, key if spec.key.is_tuple else key[0]): value for key, value in values.items()}
+
+    def client(self, token: str) -> Mesh:
+        """A client with a browser's rights: `async with node.client((await mesh.create_token(...)).token) as page:`."""
+        client = Mesh(f"unix:{self.socket}")
+        client._transport.find = lambda: [Address(socket=self.socket, token=token)]
+        return client
 
     def crash(self) -> None:
         """Interrupts all runs that are executing, so that they are replayed."""
@@ -349,6 +369,8 @@ class FakeNode:
             )
             self._patterns["/".join(parts)] = actor["name"]
             self._actor_contracts[actor["name"]] = actor
+            if "version" in actor:
+                self._actor_versions[actor["name"]][actor["version"]] = None
         peer.send(
             {
                 "type": "welcome",
@@ -365,6 +387,7 @@ class FakeNode:
                     "triggers",
                     "end_user",
                     "actor_methods",
+                    "actor_tables",
                 ],
             }
         )
