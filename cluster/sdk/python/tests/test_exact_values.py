@@ -434,7 +434,7 @@ async def test_code_leaves_the_state_of_a_newer_version_alone_unless_that_is_com
     assert cart.turns.state.items() >= stored.items()
 
 
-async def test_a_watcher_refuses_a_state_that_is_not_migrated(mesh: AgentMesh) -> None:
+async def test_a_watcher_never_gets_a_state_that_is_not_migrated(mesh: AgentMesh) -> None:
     @mesh.actor("/carts/{user}", version="2", safe_rollback=True)
     class Carts(Actor[Cart]):
         def migrate(self, state: Frame, from_version: str | None) -> Frame:
@@ -446,8 +446,7 @@ async def test_a_watcher_refuses_a_state_that_is_not_migrated(mesh: AgentMesh) -
     assert mesh._actors["carts"].contract.items() >= {"migrates": True, "safe_rollback": True}.items()
     async with FakeNode(mesh) as node:
         node._existing(Carts.at("ann")).state = {"lines": ["tea"], "$version": "1"}
-        with pytest.raises(MeshError, match="has the state of version 1, and Carts has version 2"):
-            await anext(mesh.watch(Carts.at("ann")))
+        assert (await anext(mesh.watch(Carts.at("ann")))).lines == [Line(item="tea")]
         await mesh.ask(Carts.at("ann").touch())
         assert (await anext(mesh.watch(Carts.at("ann")))).lines == [Line(item="tea")]
         assert list(await anext(mesh.watch("/carts/ann"))) == ["lines", "saved", "first"]

@@ -308,7 +308,7 @@ async def test_a_call_for_a_step_that_a_replay_skips_is_no_warning(caplog: pytes
     assert "never sent" not in caplog.text
 
 
-async def test_the_owner_of_a_run_that_an_actor_starts_is_that_actor() -> None:
+async def test_a_run_that_an_actor_starts_has_no_owner_without_a_caller() -> None:
     own = Mesh()
 
     @own.agent
@@ -331,4 +331,4 @@ async def test_the_owner_of_a_run_that_an_actor_starts_is_that_actor() -> None:
     async with FakeNode(own) as node:
         await own.ask(Inbox.at("ann").write())
         await node.settle()
-        assert await own.ask(Inbox.at("ann").read()) == ["actor:/inboxes/ann"]
+        assert await own.ask(Inbox.at("ann").read()) == [None]

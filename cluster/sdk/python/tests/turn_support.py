@@ -50,13 +50,14 @@ class Turns:
     is_draining = False
 
     def __init__(self, cls: type, state: Frame | None = None, newer: Any = (), compatible: Any = (), **options: Any):
+        has_lives = options.pop("lives", True)
         (mesh := AgentMesh()).actor("/accounts/{user}", name="actor", **options)(cls)
         self.state, self.ended = dict(state or {}), asyncio.Event()
         self.frames: asyncio.Queue[Frame] = asyncio.Queue()
         self._first = {"state": dict(self.state)}
         self._all.append(self)
         frame, connection = {"id": 1, "path": "/accounts/ann", "newer_versions": list(newer)}, self
-        frame["compatible_versions"] = list(compatible)
+        frame |= {"compatible_versions": list(compatible), "lives": has_lives}
         self.activation = _activation.Activation(connection, frame, mesh._actors["actor"], lambda _: self.ended.set())  # type: ignore[arg-type]
 
     def send(self, frame: Frame) -> None:

@@ -10,7 +10,7 @@ from typing import Any
 from pydantic import BaseModel
 from typing_extensions import assert_type
 
-from meshnode import Actor, ActorCall, BlockingContext, Context, Mesh, MeshError, Retry, SyncClient, method
+from meshnode import Actor, ActorCall, BlockingContext, Context, Mesh, MeshError, Retry, SyncClient, Table, method
 
 mesh = Mesh()
 
@@ -100,6 +100,26 @@ async def client() -> None:
     await mesh.ask(ann.refund(5))  # type: ignore[call-overload, call-arg, arg-type]
     text: str = await mesh.ask(ann.credit(5))  # type: ignore[arg-type]
     print(text)
+
+
+class Ledger(Actor, path="/ledgers/{id}"):
+    receipts = Table(tuple[str, int], Receipt)
+    tags = Table(str, list[str])
+
+    @method(browser=True, readonly=True)
+    async def page(self) -> int:
+        assert_type(await self.receipts.get(("ann", 1)), Receipt | None)
+        assert_type(await self.receipts.list(prefix=("ann",), limit=5), list[tuple[tuple[str, int], Receipt]])
+        assert_type(self.tags.blocking.get("ann"), list[str] | None)
+        self.receipts.put("ann", Receipt(1))  # type: ignore[arg-type]
+        self.receipts.put(("ann", 1), 1)  # type: ignore[arg-type]
+        return 0
+
+
+async def ledgers() -> None:
+    async for ledger, _ in mesh.actors(Ledger, id=1):
+        assert_type(await mesh.ask(ledger.page(), with_position=True), tuple[int, str | None])
+        assert_type(SyncClient().ask(ledger.page(), with_position=True), tuple[int, str | None])
 
 
 async def run(ctx: Context, blocking: BlockingContext) -> None:

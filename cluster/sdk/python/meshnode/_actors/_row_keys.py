@@ -44,6 +44,15 @@ class KeyType:
             check_row_key(parts, what)
         return parts
 
+    def read(self, stored: Any, table: str) -> Any:
+        """A key in JSON as the code gets it. Earlier code may have given the table another type of key."""
+        parts = key_parts(stored)
+        if list(map(type, parts)) != self._kinds:
+            raise ValueError(
+                f"{table} has the stored key {stored!r:.80} of another type; give the new Table a new name"
+            )
+        return parts if self.is_tuple else stored
+
 
 def _without_new_type(annotation: Any) -> Any:
     return _without_new_type(annotation.__supertype__) if isinstance(annotation, typing.NewType) else annotation

@@ -103,7 +103,7 @@ class Rows:
             query["before" if query.get("reverse") else "after"] = rows[-1]["key"]
             if "limit" in query:
                 query["limit"] -= len(page["rows"])
-        keys = [tuple(row["key"]) for row in rows] if self._spec.key.is_tuple else [row["key"] for row in rows]
+        keys = [self._spec.key.read(row["key"], self._spec.title) for row in rows]
         return list(zip(keys, self._values(rows), strict=True))
 
     def changed_row(self) -> str | None:

@@ -21,7 +21,7 @@ from ._listening import OnGap, report_gap
 
 S = TypeVar("S")
 A = TypeVar("A", bound=Actor[Any])
-_PASSING = ("unavailable", "overloaded", "deadline_exceeded", "draining")
+_PASSING = ("unavailable", "overloaded", "deadline_exceeded", "internal")
 """The codes with which a node ends a stream that can be resumed."""
 _GAPS = {
     "trimmed": "they are no longer kept",
