@@ -27,6 +27,7 @@ CREATED_BY_USERS = {
     "AgentMesh",
     "SyncClient",
     "ActorCall",
+    "Table",
     "MeshError",
     "Usage",
     "FakeNode",
