@@ -31,7 +31,7 @@ def desk() -> Any:
     async def draft(ctx: Context) -> str | None:
         return ctx.user
 
-    @mesh.actor("/chats/{tenant}/{customer}", user="{tenant}/{customer}", version="2", retry=1)
+    @mesh.actor("/chats/{tenant}/{customer}", user="{tenant}/{customer}", version="2")
     class Chat(Actor[Summary]):
         lines = Table(int, str)
 
@@ -150,7 +150,7 @@ async def test_a_run_has_the_named_user_or_else_the_actors(desk: Any) -> None:
 
 async def test_a_large_field_gets_one_warning_and_an_oversized_turn_names_its_cause(desk: Any, caplog: Any) -> None:
     warn_once.cache_clear()
-    async with FakeNode(desk.mesh):
+    async with FakeNode(desk.mesh, skip_sleeps=False):  # A retry would exceed the test's time.
         for _ in range(3):
             await desk.mesh.ask(desk.ann.annotate(200_000))
         assert caplog.text.count("the field 'notes' of the state of Chat has grown past 256 KiB") == 1

@@ -137,7 +137,7 @@ class FakeActor:
             self.deactivate()
         elif problem := exceeded_limit(frame, self.state):
             self.deactivate()
-            self._fault(message, {"message": f"a turn of {self.path} is too large: {problem}"})
+            self._give_up(message, {"message": f"a turn of {self.path} is too large: {problem}"})
         elif (error := frame["answer"].get("error")) is None:
             self._commit(message, frame)
         elif not self.rules.is_typed:
