@@ -3,7 +3,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { setImmediate } from "node:timers";
 import { currentTurn } from "../client/keys.ts";
-import { isFromSdk, MeshError, sdkError, type WireError } from "../errors.ts";
+import { isFromSdk, MeshError, type WireError } from "../errors.ts";
 import { encode, isPlainObject } from "../values.ts";
 import { DerivedKeys } from "../worker/derived-keys.ts";
 import { within } from "../worker/execution.ts";
@@ -11,10 +11,14 @@ import type { Fields, Link } from "../worker/frames.ts";
 import { describeError } from "../worker/records.ts";
 import { noteMethod } from "./blocking.ts";
 import type { ActorDefinition } from "./definition.ts";
+import { Life } from "./life.ts";
 import { InvalidPath } from "./paths.ts";
+import type { RowsFrame } from "./reads.ts";
+import { InvalidKey } from "./row-keys.ts";
 import { isLateWrite, LATE_WRITE_FIX, LateWrite, seal, sealInstances } from "./seal.ts";
 import { StoredState } from "./state.ts";
-import { ActorContext, type Envelope, type Turn } from "./turn.ts";
+import { ActorContext, checkOpen, type Envelope, type Turn } from "./turn.ts";
+import { Versions } from "./versions.ts";
 
 export interface ActivateFrame {
   id: number;
@@ -23,6 +27,8 @@ export interface ActivateFrame {
   newer_versions?: string[];
   /** Those of the newer versions whose states this code may use. */
   compatible_versions?: string[];
+  /** Every node knows rows, events and `destroy`. */
+  lives?: boolean;
 }
 
 interface TurnFrame {
@@ -64,7 +70,8 @@ export class Activation {
   readonly #path: string;
   readonly #definition: ActorDefinition;
   readonly #state: StoredState;
-  readonly #compatibleVersions: readonly string[];
+  readonly #versions: Versions;
+  readonly #hasLives: boolean;
   readonly #onEnd: () => void;
   /** The turns that have not begun. */
   readonly #queue: TurnFrame[] = [];
@@ -72,18 +79,23 @@ export class Activation {
   #working: Promise<void> | undefined;
   /** That of the turn in progress. */
   #controller: AbortController | undefined;
-  /** The message of a fault is tried again first, so the turns that were sent ahead of that answer must not run. */
-  #hasFaulted = false;
+  /** That of the turn in progress, if it has one. */
+  #life: Life | undefined;
+  #lastRead = 0;
+  /** After a fault or `destroy`, the turns that were sent ahead of that answer must not run. The node sends them again. */
+  #dropsAhead = false;
   #isStopped = false;
 
   constructor(link: Link, frame: ActivateFrame, definition: ActorDefinition, onEnd: () => void) {
     [this.#link, this.#id, this.#path, this.#definition, this.#onEnd] = [link, frame.id, frame.path, definition, onEnd];
-    this.#state = new StoredState(definition, frame.path, frame.newer_versions ?? []);
-    this.#compatibleVersions = frame.compatible_versions ?? [];
+    this.#state = new StoredState(definition, frame.path, frame.newer_versions ?? [], link);
+    this.#versions = new Versions(definition.version, frame.newer_versions ?? [], frame.compatible_versions ?? []);
+    this.#hasLives = frame.lives === true;
   }
 
   receive(frame: { type: string }): void {
     if (frame.type === "stop") void this.stop();
+    if (frame.type === "rows") this.#life?.reads.receive(frame as typeof frame & RowsFrame);
     if (frame.type !== "turn" || this.#isStopped) return;
     // The node delivers the unanswered messages to a new activation.
     if (this.#queue.push(frame as TurnFrame) > QUEUED_MAX) return void this.stop();
@@ -107,7 +119,7 @@ export class Activation {
   async #work(): Promise<void> {
     let began = performance.now();
     for (let frame = this.#queue.shift(); frame; frame = this.#queue.shift()) {
-      if (frame.ahead && this.#hasFaulted) continue;
+      if (frame.ahead && this.#dropsAhead) continue;
       if (frame.ahead && this.#link.isDraining) await this.stop();
       else await this.#take(frame);
       if (this.#queue.length === 0 || performance.now() - began < BURST_MS) continue;
@@ -122,7 +134,7 @@ export class Activation {
     const path = this.#path;
     if (state) this.#state.load(state);
     this.#controller = new AbortController();
-    this.#hasFaulted = false;
+    this.#dropsAhead = false;
     const turn: Turn = {
       definition: this.#definition,
       path,
@@ -136,17 +148,43 @@ export class Activation {
       unsent: new Set(),
       calls: [],
       hasReturned: false,
+      isReadonly: false,
+      life: () => (this.#life ??= this.#newLife(turn)),
     };
     let fields: Fields;
     try {
       fields = await running.run(turn, () => this.#handle(turn));
     } catch (error) {
-      this.#hasFaulted = !(error instanceof Refusal);
-      if (this.#hasFaulted && !this.#isStopped) this.#log(error);
+      const isFault = !(error instanceof Refusal);
+      this.#dropsAhead = isFault;
+      if (isFault && !this.#isStopped) this.#log(error);
       fields = { answer: { id: message.id, error: described(error) } };
     }
     [turn.hasReturned, this.#controller] = [true, undefined];
     if (!this.#isStopped) this.#link.send({ type: "answer", id: this.#id, ...fields });
+    const isHeld = this.#life?.obstacle !== undefined && !this.#hasLives;
+    this.#life = undefined;
+    // The next activation may find the mesh upgraded.
+    if (isHeld) await this.stop();
+  }
+
+  #newLife(turn: Turn): Life {
+    const { definition, path, message, controller, isReadonly } = turn;
+    return new Life({
+      definition,
+      path,
+      versions: this.#versions,
+      isReadonly,
+      hasLives: this.#hasLives,
+      get signal() {
+        return controller.signal;
+      },
+      checkOpen: (what) => checkOpen(turn, what),
+      sendRead: (fields) => {
+        this.#link.send({ type: "read", id: this.#id, message: message.id, read: ++this.#lastRead, ...fields });
+        return this.#lastRead;
+      },
+    });
   }
 
   #log(fault: unknown): void {
@@ -157,23 +195,15 @@ export class Activation {
     this.#link.log(`a turn of ${this.#path} failed: ${text}${isLateWrite(fault) ? `\n${LATE_WRITE_FIX}` : ""}`);
   }
 
-  /** Old code would miss what a migration has moved, and the newer code would miss its writes. The node holds the message. */
-  #checkVersion(): void {
-    const newer = this.#state.newerVersion;
-    if (newer === undefined || this.#compatibleVersions.includes(newer)) return;
-    const { version } = this.#definition;
-    const code = version === undefined ? "this code" : `this code (version ${version})`;
-    const message = `the state of ${this.#path} was stored by the newer version ${newer}, whose migration ${code} does not know`;
-    const hint = `deploy version ${newer} again, or deploy this code as a new version with a migrate that converts the state back`;
-    throw sdkError("newer_state", message, { hint });
-  }
-
   /** Returns the fields of the `answer` frame. */
   async #handle(turn: Turn): Promise<Fields> {
     const { id, kind, callback } = turn.message;
     if ((kind === "reply" || kind === "failure") && !callback) return { answer: { id } };
-    this.#checkVersion();
+    const newer = this.#state.newerVersion;
+    const refusal = newer === undefined ? undefined : this.#versions.refusal(newer, `the state of ${turn.path}`);
+    if (refusal) throw refusal;
     const { name, handler, args } = await this.#resolve(turn.message);
+    turn.isReadonly = handler.options.readonly === true;
     const draft = await this.#state.open();
     const context = new ActorContext(turn, draft.state);
     const what = `${name} of ${turn.path}`;
@@ -185,7 +215,10 @@ export class Activation {
     try {
       result = await handler(args, context);
     } catch (cause) {
-      if (cause instanceof InvalidPath) throw new Refusal("", { cause: new MeshError("invalid_input", cause.message) });
+      if (this.#life?.obstacle) throw this.#life.obstacle;
+      if (cause instanceof InvalidPath || cause instanceof InvalidKey) {
+        throw new Refusal("", { cause: new MeshError("invalid_input", cause.message) });
+      }
       // Another try of a callback would get the same `ctx.error`.
       const isRefusal = cause instanceof MeshError && (!isFromSdk(cause) || cause === context.error);
       throw isRefusal ? new Refusal("", { cause }) : cause;
@@ -193,9 +226,13 @@ export class Activation {
       state = context.state;
       turn.hasReturned = true;
       noteEnd();
+      this.#life?.end();
       instances = seal(state);
     }
-    if (handler.options.readonly) checkUnchanged(turn, await draft.differsFrom(state), what);
+    const life = this.#life;
+    if (life?.obstacle) throw life.obstacle;
+    life?.checkResult(what);
+    if (handler.options.readonly) checkUnchanged(turn, life, await draft.differsFrom(state), what);
     const [unsent] = turn.unsent;
     if (unsent) throw new TypeError(`${what} has made the call ${unsent}, but never sent it; pass it to ctx.send`);
     for (const call of turn.calls) {
@@ -205,11 +242,16 @@ export class Activation {
     const schema = this.#definition.outputs.get(name);
     const output = schema ? await schema.write(result, `the reply of ${what}`) : result;
     const reply = JSON.parse(encode(output, `the reply of ${what}`, "invalid_output"));
-    const changes = await (handler.options.readonly ? draft.commitRead() : draft.commit(state));
-    sealInstances(instances);
-    const answer: Fields = { id, reply };
+    const answer: Fields = life ? { id, reply, ...(await life.answer()) } : { id, reply };
     if (turn.send.length > 0) answer.send = turn.send;
     if (turn.start.length > 0) answer.start = turn.start;
+    if (life?.isDestroyed) {
+      this.#state.load({});
+      this.#dropsAhead = true;
+      return { answer };
+    }
+    const changes = await (handler.options.readonly ? draft.commitRead() : draft.commit(state));
+    sealInstances(instances);
     if (turn.timers.size > 0) answer.timers = [...turn.timers.values()];
     return { answer, ...changes };
   }
@@ -239,13 +281,18 @@ export class Activation {
 }
 
 /** Refuses the turn of a read-only method that has done more than read. */
-function checkUnchanged({ send, start, timers }: Turn, hasChangedState: boolean, what: string): void {
-  let deed: string;
+function checkUnchanged(
+  { send, start, timers }: Turn,
+  life: Life | undefined,
+  hasChangedState: boolean,
+  what: string,
+): void {
+  let deed = life?.deed;
   if (send.length > 0) deed = "sent a message";
   else if (start.length > 0) deed = "started a run";
   else if (timers.size > 0) deed = "set or canceled a timer";
   else if (hasChangedState) deed = "changed the state";
-  else return;
+  else if (!deed) return;
   const hint = "remove `readonly: true`, or move the change to another method";
   throw new Refusal("", { cause: new MeshError("read_only", `${what} is read-only, but has ${deed}`, { hint }) });
 }

@@ -3,6 +3,7 @@
 import { checkOptions } from "../worker/options.ts";
 import type { Given, Parsed, Schema } from "../worker/schema.ts";
 import { ActorDefinition, type ActorOptions } from "./definition.ts";
+import type { TableType } from "./table.ts";
 import type { ActorContext } from "./turn.ts";
 import type { Actor, ArgsOf, MethodTypes, StateOf } from "./types.ts";
 
@@ -16,10 +17,20 @@ export type Method<Context = ActorContext, Types extends MethodTypes = MethodTyp
   readonly "~types": Types;
 };
 
-/** The context of a read-only method. The compiler refuses an assignment to a field of its state. */
-type Reading<Context> = Context extends { state: infer State }
-  ? ActorContext<Readonly<State>, Context extends ActorContext<State, infer Path> ? Path : string>
+/** The context of a read-only method. The compiler refuses an assignment to a field of its state, and a write of a row. */
+type Reading<Context> = Context extends { state: infer State; tables: infer Tables }
+  ? ActorContext<
+      Readonly<State>,
+      Context extends ActorContext<State, infer Path, Tables> ? Path : string,
+      { readonly [Name in keyof Tables]: Omit<Tables[Name], "put" | "delete"> }
+    >
   : Context;
+
+// While the compiler looks for the type of a method's `ctx`, it takes an option that is left out for `never`.
+type StateIn<S> = [S] extends [never] ? Record<string, unknown> : StateOf<S>;
+type TablesIn<T extends Record<string, TableType>> = [T] extends [never]
+  ? Record<never, never>
+  : { readonly [Name in keyof T]: T[Name]["~rows"] };
 
 type Sent<T> = T extends void ? null : T;
 /** With a schema the reply is not inferred, since that would widen the literals of an enum to `string`. */
@@ -53,6 +64,8 @@ export function method<
   private?: Private;
   /** It changes and sends nothing, so a call needs no write to the log. A change is refused with `read_only`. */
   readonly?: IsReadonly;
+  /** A browser's token may call it. All other methods are closed to tokens. */
+  browser?: boolean;
   run: Body<
     I extends Schema ? Parsed<I> : Record<string, never>,
     [IsReadonly] extends [true] ? Reading<Context> : Context,
@@ -67,12 +80,13 @@ export function method<
     isPrivate: [Private] extends [true] ? true : false;
   }
 > {
-  checkOptions(definition, "description input output private readonly run", "a method");
+  checkOptions(definition, "description input output private readonly browser run", "a method");
   const { run, ...options } = definition;
   if (typeof run !== "function") throw new TypeError("a method needs a function: run(args, ctx) { ... }");
-  for (const flag of ["private", "readonly"] as const) {
+  for (const flag of ["private", "readonly", "browser"] as const) {
     if (typeof (options[flag] ?? false) !== "boolean") throw new TypeError(`a method's '${flag}' is true or false`);
   }
+  if (options.private && options.browser) throw new TypeError("a private method cannot be for browsers");
   return Object.assign((args: never, ctx: Context) => run(args, ctx as never), { options }) as never;
 }
 
@@ -93,11 +107,13 @@ export function actor<
   const Path extends string,
   M extends Record<string, Method<never>>,
   const S extends Schema | undefined = undefined,
+  T extends Record<string, TableType> = Record<never, never>,
 >(
   definition: ActorOptions & {
     path: Path;
     state?: S;
-    methods: M & Record<string, Method<ActorContext<StateOf<NoInfer<S>>, NoInfer<Path>>>>;
+    tables?: T;
+    methods: M & Record<string, Method<ActorContext<StateIn<NoInfer<S>>, NoInfer<Path>, TablesIn<NoInfer<T>>>>>;
   },
 ): Actor<Path, StateOf<S>, { [Name in keyof M]: M[Name]["~types"] }> {
   return new ActorDefinition(definition) as never;

@@ -5,6 +5,7 @@ import { isPlainObject } from "../values.ts";
 import { checkOptions, count, duration, text } from "../worker/options.ts";
 import { enforced, type Schema } from "../worker/schema.ts";
 import { ActorInterface, type Signature } from "./interface.ts";
+import { TableDefinition } from "./table.ts";
 
 type Stored = Record<string, unknown>;
 
@@ -38,27 +39,36 @@ export interface ActorOptions {
   watchable?: boolean;
   /** How many messages may wait for one actor. */
   mailboxLimit?: number;
+  /** The end user who owns an actor, from the placeholders of `path`, such as "{tenant}/{customer}". `users erase` removes it. */
+  user?: string;
+  /** How many of its newest events an actor keeps for listeners that resume. The default is 1,000, and the limit 100,000. */
+  keptEvents?: number;
 }
 
 /** What `method` returns at run time. */
 interface Handler {
   (args: unknown, ctx: object): unknown;
-  readonly options: Signature & { private?: boolean; readonly?: boolean };
+  readonly options: Signature & { private?: boolean; readonly?: boolean; browser?: boolean };
 }
 
 const OPTIONS =
-  "path state methods name description version migrate safeRollback timeoutMs retry watchable mailboxLimit";
+  "path state tables methods name description version migrate safeRollback timeoutMs retry watchable mailboxLimit user keptEvents";
 const DAY_MS = 86_400_000;
+const TABLES_MAX = 64;
+const KEPT_EVENTS_MAX = 100_000;
 
 export class ActorDefinition extends ActorInterface {
   readonly handlers: ReadonlyMap<string, Handler>;
   readonly outputs = new Map<string, OutputSchema>();
+  readonly tables: ReadonlyMap<string, TableDefinition>;
+  /** Whether a node must have the feature `actor_tables` to serve it. */
+  readonly needsTables: boolean;
   /** Its element of `hello`. */
   readonly contract: Record<string, unknown>;
 
-  constructor(options: ActorOptions & { path: string; state?: Schema | undefined; methods: object }) {
+  constructor(options: ActorOptions & { path: string; state?: Schema | undefined; tables?: object; methods: object }) {
     checkOptions(options, OPTIONS, "an actor");
-    const { path, state, methods, version, migrate, safeRollback, timeoutMs } = options;
+    const { path, state, methods, version, migrate, safeRollback, timeoutMs, user, keptEvents } = options;
     super(path, state, options.name);
     const what = `the actor ${path}`;
     if (!/^[\w-]+(\.[\w-]+)*$/.test(this.name)) {
@@ -73,6 +83,11 @@ export class ActorDefinition extends ActorInterface {
       throw new TypeError(`\`safeRollback\` of ${what} is true or false, and needs a \`version\``);
     }
     if (timeoutMs !== undefined && timeoutMs > DAY_MS) throw new RangeError(`timeoutMs of ${what} is at most a day`);
+    if ((count(keptEvents, "keptEvents") ?? 0) > KEPT_EVENTS_MAX) {
+      throw new RangeError(`keptEvents of ${what} is at most ${KEPT_EVENTS_MAX}`);
+    }
+    if (user !== undefined) this.pattern.checkTemplate(text(user, `\`user\` of ${what}`), `\`user\` of ${what}`);
+    this.tables = tablesOf(options.tables, version, what);
     this.version = version === undefined ? undefined : text(version, "a version");
     this.migrate = migrate;
     this.handlers = new Map(Object.entries(isPlainObject(methods) ? methods : {}) as [string, Handler][]);
@@ -88,18 +103,24 @@ export class ActorDefinition extends ActorInterface {
     }
     const offered = [...this.methods.values()].filter((each) => !each.isPrivate);
     if (offered.length === 0) throw new TypeError(`${what} needs a method in \`methods\` that is not private`);
+    const tables = Array.from(this.tables, ([name, { key, shape }]) => ({ name, key, schema: shape }));
+    const isForBrowsers = [...this.handlers.values()].some((each) => each.options.browser);
+    this.needsTables = tables.length > 0 || user !== undefined || keptEvents !== undefined || isForBrowsers;
     this.contract = {
       name: this.name,
       path,
       description: options.description,
       version,
-      migrates: migrate !== undefined,
+      migrates: migrate !== undefined || [...this.tables.values()].some((each) => each.migrate),
       safe_rollback: safeRollback || undefined,
       mailbox_limit: count(options.mailboxLimit, "mailboxLimit"),
       timeout_ms: duration(timeoutMs, "timeoutMs"),
       retry: retryFields(options.retry),
       watchable: options.watchable,
       state_schema: state && this.state.shape,
+      tables: tables.length > 0 ? tables : undefined,
+      user,
+      kept_events: keptEvents,
       methods: offered.map(({ name, description, input, parameters }) => {
         const additionalProperties = input.isOpen || input.shape["x-reads"] ? undefined : false;
         return {
@@ -108,10 +129,26 @@ export class ActorDefinition extends ActorInterface {
           input_schema: enforced(input.schema, parameters, { type: "object", additionalProperties }),
           output_schema: this.outputs.get(name)?.json,
           readonly: this.handlers.get(name)?.options.readonly ? true : undefined,
+          browser: this.handlers.get(name)?.options.browser ? true : undefined,
         };
       }),
     };
   }
+}
+
+function tablesOf(given: object = {}, version: string | undefined, what: string): Map<string, TableDefinition> {
+  if (!isPlainObject(given) || Object.keys(given).length > TABLES_MAX) {
+    throw new TypeError(`\`tables\` of ${what} is an object with up to ${TABLES_MAX} tables`);
+  }
+  const tables = new Map<string, TableDefinition>();
+  for (const [name, table] of Object.entries(given)) {
+    const which = `the table '${name}' of ${what}`;
+    if (!/^\w{1,64}$/.test(name)) throw new TypeError(`${which} needs a name of up to 64 letters, digits and '_'`);
+    if (!(table instanceof TableDefinition)) throw new TypeError(`write ${which} as table({ key, value })`);
+    if (table.migrate && version === undefined) throw new TypeError(`\`migrate\` of ${which} needs a \`version\``);
+    tables.set(name, table);
+  }
+  return tables;
 }
 
 function retryFields(retry: ActorOptions["retry"]): object | undefined {

@@ -1,5 +1,6 @@
 // What a node accepts in the answer of a turn. A check here throws at the method's own line.
 
+import { attempt } from "../values.ts";
 import { checkOptions, text } from "../worker/options.ts";
 import { checkCron } from "./cron.ts";
 
@@ -12,8 +13,10 @@ export interface TimerOptions {
   at?: Date;
   /** From a second to 366 days. */
   everyMs?: number;
-  /** Five fields, or six with seconds, in UTC. */
+  /** Five fields, or six with seconds. */
   cron?: string;
+  /** The zone of `cron`, such as "Europe/Berlin". The default is UTC. */
+  timezone?: string;
   /** With `false`, a timer of this name that is already set stays as it is. */
   replace?: boolean;
 }
@@ -44,8 +47,8 @@ export function delay(ms: number | undefined, what: string, least = 0): number |
 
 /** The fields of a timer that say when it fires. */
 export function scheduleOf(options: TimerOptions, what: string): object {
-  checkOptions(options, "afterMs at everyMs cron replace", what);
-  const { afterMs, at, everyMs, cron } = options;
+  checkOptions(options, "afterMs at everyMs cron timezone replace", what);
+  const { afterMs, at, everyMs, cron, timezone } = options;
   if ([afterMs, at, everyMs, cron].filter((each) => each !== undefined).length !== 1) {
     throw new TypeError(`${what} needs exactly one of afterMs, at, everyMs and cron`);
   }
@@ -56,6 +59,11 @@ export function scheduleOf(options: TimerOptions, what: string): object {
     checkName(cron, `\`cron\` of ${what}`, 255);
     checkCron(cron, `\`cron\` of ${what}`);
   }
+  if (timezone !== undefined) {
+    if (cron === undefined) throw new TypeError(`\`timezone\` of ${what} needs \`cron\``);
+    const isKnown = attempt(() => !!new Intl.DateTimeFormat("en", { timeZone: text(timezone, "it") }), false);
+    if (!isKnown) throw new RangeError(`\`timezone\` of ${what} is a name such as Europe/Berlin, not '${timezone}'`);
+  }
   const [after, every] = [delay(afterMs, `afterMs of ${what}`), delay(everyMs, `everyMs of ${what}`, 1000)];
-  return { after_ms: after, at_ms: at?.getTime(), every_ms: every, cron };
+  return { after_ms: after, at_ms: at?.getTime(), every_ms: every, cron, timezone };
 }

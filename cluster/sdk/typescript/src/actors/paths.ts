@@ -1,5 +1,7 @@
 // The paths of actors. Every SDK spells them as the node does, so that the same text reaches the same actor.
 
+import { checkOptions } from "../worker/options.ts";
+
 const isPlaceholder = (segment: string) => /^\{\w+\}$/.test(segment);
 const percent = (sign: string) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`;
 const escaped = (text: string) => encodeURIComponent(text).replace(/[!'()*]/g, percent);
@@ -59,6 +61,22 @@ export class Pattern {
     return canonicalPath(
       this.#segments.map((each) => (isPlaceholder(each) ? escaped(rest.shift() ?? "") : each)).join("/"),
     );
+  }
+
+  /** The pattern for the paths with these ids, which has `*` for each other placeholder. No id becomes a wildcard. */
+  narrow(ids: Readonly<Record<string, string | undefined>>): string {
+    const names = this.#segments.filter(isPlaceholder).map((each) => each.slice(1, -1));
+    checkOptions(ids, names.join(" "), `the path ${this.#text}`);
+    // `fill` refuses an id that is undefined.
+    const filled = this.fill(names.map((name) => (Object.hasOwn(ids, name) ? (ids[name] as string) : "-"))).split("/");
+    const isOpen = (each: string) => isPlaceholder(each) && !Object.hasOwn(ids, each.slice(1, -1));
+    return this.#segments.map((each, index) => (isOpen(each) ? "*" : filled[index])).join("/");
+  }
+
+  /** Throws unless each brace of the template belongs to a placeholder of the path. */
+  checkTemplate(template: string, what: string): void {
+    const odd = template.match(/\{\w+\}|[{}]/g)?.find((each) => !this.#segments.includes(each));
+    if (odd) throw new TypeError(`${what} has '${odd}', which is no placeholder of its path`);
   }
 
   /** The values of the placeholders. Bytes that are not UTF-8 become U+FFFD. */

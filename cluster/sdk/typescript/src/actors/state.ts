@@ -1,11 +1,12 @@
 // An actor's stored keys, and the typed state that a turn makes of them.
 
+import { Buffer } from "node:buffer";
 import { MeshError, sdkError } from "../errors.ts";
 import { difference } from "../round-trip/difference.ts";
 import { completed, type Form, mapValues } from "../round-trip/forms.ts";
 import { type Written, write } from "../round-trip/write.ts";
 import { checkJson, encode, exact, isJson, isPlainList, isPlainObject, type Values } from "../values.ts";
-import { Encoded } from "../worker/frames.ts";
+import { Encoded, type Link } from "../worker/frames.ts";
 import { violations } from "../worker/json-schema.ts";
 import type { ActorDefinition } from "./definition.ts";
 import { checkSize } from "./limits.ts";
@@ -51,6 +52,10 @@ export interface Draft {
 const VERSION = "$version";
 const CODE = "invalid_state";
 const NONE: Texts = new Map();
+const LARGE_FIELD_BYTES = 256 << 10;
+
+/** The fields of each type of actor whose size has been reported. */
+const largeFields = new WeakMap<ActorDefinition, Set<string>>();
 
 export class StoredState {
   readonly #definition: ActorDefinition;
@@ -58,6 +63,7 @@ export class StoredState {
   readonly #path: string;
   readonly #what: string;
   readonly #newerVersions: readonly unknown[];
+  readonly #link: Pick<Link, "log"> | undefined;
   /** Without the reserved keys. */
   #stored: Entries = NONE;
   #version: unknown;
@@ -66,7 +72,8 @@ export class StoredState {
   /** Whether the state may still show keys that it was loaded with, and that its JSON Schema does not list. */
   #hasUnlisted = false;
 
-  constructor(definition: ActorDefinition, path: string, newerVersions: readonly string[]) {
+  constructor(definition: ActorDefinition, path: string, newerVersions: readonly string[], link?: Pick<Link, "log">) {
+    this.#link = link;
     [this.#definition, this.#schema, this.#newerVersions] = [definition, definition.state, newerVersions];
     [this.#path, this.#what] = [path, `the state of ${path}`];
   }
@@ -245,6 +252,7 @@ export class StoredState {
     for (const [key, entry] of next) {
       if (entry === this.#stored.get(key)) continue;
       checkSize(key, `a key of ${this.#what}`, 1024);
+      if (typeof entry === "string" && entry.length * 3 > LARGE_FIELD_BYTES) this.#reportSize(key, entry);
       members.push(`${JSON.stringify(key)}:${entry}`);
     }
     const deleted = [...this.#stored.keys()].filter((key) => !next.has(key));
@@ -259,6 +267,15 @@ export class StoredState {
     const isEmpty = next.size === 0 && version === undefined;
     [this.#stored, this.#version, this.#view] = [next, version, isEmpty ? undefined : view];
     return changes;
+  }
+
+  #reportSize(field: string, text: string): void {
+    const reported = largeFields.get(this.#definition) ?? new Set();
+    if (reported.has(field) || Buffer.byteLength(text) <= LARGE_FIELD_BYTES) return;
+    largeFields.set(this.#definition, reported.add(field));
+    const cost = "each change writes all of it, and a turn has at most 1 MiB";
+    const fix = "keep what grows in `tables`, one row for each item";
+    this.#link?.log(`the field '${field}' of ${this.#what} has more than 256 KiB; ${cost}, so ${fix}`);
   }
 }
 

@@ -8,15 +8,32 @@ import { type DerivedKeys, digest } from "../worker/derived-keys.ts";
 import { checkOptions, text } from "../worker/options.ts";
 import { Call, checkCall } from "./call.ts";
 import type { ActorDefinition } from "./definition.ts";
+import type { Life } from "./life.ts";
 import { checkName, checkRoom, checkSize, delay, scheduleOf, type TimerOptions } from "./limits.ts";
 import { refuseLateWrite } from "./seal.ts";
+import { type TimerChange, type TimerInfo, timersAfter } from "./timers.ts";
 import type { Calls, Methods, Params } from "./types.ts";
+
+/** Who has sent a message. Only the node sets it. A timer has no caller, and so none of these but empty `claims`. */
+export interface Caller {
+  /** The name of the API key, or the subject of the JWT. */
+  readonly name?: string;
+  /** The end user of a browser's token. */
+  readonly user?: string;
+  /** What the backend has put into that token. */
+  readonly claims: Readonly<Record<string, unknown>>;
+  /** The path of the actor that has sent it. */
+  readonly actor?: string;
+  /** The id of the run that has sent it. */
+  readonly run?: string;
+}
 
 /** The `message` of a `turn` frame. */
 export interface Envelope {
   id: string;
   kind: "ask" | "tell" | "timer" | "reply" | "failure";
   sender?: string;
+  caller?: Partial<Caller>;
   body?: unknown;
   callback?: unknown;
   ref?: string;
@@ -33,12 +50,21 @@ export interface Turn {
   readonly controller: AbortController;
   readonly send: object[];
   readonly start: object[];
-  readonly timers: Map<string, { name: string; cancel?: true }>;
+  readonly timers: Map<string, TimerChange>;
   readonly keys: DerivedKeys | undefined;
   readonly unsent: Set<object>;
   /** Those of its messages, timers and callbacks. */
   readonly calls: Call[];
   hasReturned: boolean;
+  isReadonly: boolean;
+  /** It is made on first use, and only while the method runs. */
+  life(): Life;
+}
+
+/** Throws if the method has returned. `what` names the function that was called. */
+export function checkOpen({ hasReturned, path }: Turn, what: string): void {
+  if (!hasReturned) return;
+  throw new TypeError(`${what} comes after the method of ${path} has returned; await the code that calls it`);
 }
 
 /** Calls of the actor's own methods, from `ctx.me`. */
@@ -57,7 +83,7 @@ export interface SendOptions extends Callbacks {
 }
 
 /** The second argument of a method's `run`. Everything that it does commits with the turn, or not at all. */
-export class ActorContext<State = Record<string, unknown>, Path extends string = string> {
+export class ActorContext<State = Record<string, unknown>, Path extends string = string, Tables = unknown> {
   readonly path: string;
   /** The same when the message is delivered again. */
   readonly messageId: string;
@@ -86,6 +112,16 @@ export class ActorContext<State = Record<string, unknown>, Path extends string =
   set state(state: State) {
     if (this.#turn.hasReturned) refuseLateWrite();
     this.#state = state;
+  }
+
+  /** The rows of this actor, by the names in its `tables`. */
+  get tables(): Tables {
+    return this.#open("ctx.tables").life().tables as Tables;
+  }
+
+  get caller(): Caller {
+    const { caller } = this.#turn.message;
+    return { ...caller, claims: exact(caller?.claims ?? {}, "the caller's claims", "invalid_input") };
   }
 
   /** The values of the placeholders in `path`. */
@@ -137,7 +173,7 @@ export class ActorContext<State = Record<string, unknown>, Path extends string =
   }
 
   /**
-   * Starts a run if the turn commits, and returns its id.
+   * Starts a run if the turn commits, and returns its id. Its `user` is by default the actor's, or else the caller's.
    *
    * @example
    * ctx.state.review = ctx.start(review, order, { onReply: ctx.me(account).reviewed() });
@@ -145,15 +181,17 @@ export class ActorContext<State = Record<string, unknown>, Path extends string =
   start<Input = unknown>(
     agent: Agent<Input> | string,
     input: NoInfer<Input>,
-    options: Callbacks & { session?: string } = {},
+    options: Callbacks & { session?: string; user?: string } = {},
   ): string {
-    checkOptions(options, "onReply onError session", "ctx.start");
+    checkOptions(options, "onReply onError session user", "ctx.start");
     const { start } = this.#open("ctx.start", options.onReply, options.onError);
     checkRoom(start.length, 256, "runs to start");
     const name = text(typeof agent === "object" ? agent?.name : agent, "the agent or its name");
     const session = options.session === undefined ? undefined : text(options.session, "a session");
+    const user = options.user === undefined ? undefined : text(options.user, "a user");
+    if (user !== undefined) this.#turn.life().require("`user` of ctx.start");
     const copy = JSON.parse(inputFor(agent, name, input));
-    start.push({ agent: name, input: copy, session, ...this.#callbacks(options) });
+    start.push({ agent: name, input: copy, session, user, ...this.#callbacks(options) });
     return digest("actor-run", this.path, this.#turn.runSeed, `${start.length - 1}`);
   }
 
@@ -167,13 +205,50 @@ export class ActorContext<State = Record<string, unknown>, Path extends string =
     const timers = this.#timers(name, "ctx.setTimer", call);
     const what = `the timer '${name}'`;
     const timer = { name, ...scheduleOf(options, what), body: this.#own(call, what) };
+    if (options.timezone !== undefined) this.#turn.life().require("the time zone of a timer");
     const earlier = timers.get(name);
     if (options.replace !== false || earlier?.cancel) timers.set(name, timer);
-    else if (!earlier) timers.set(name, Object.assign(timer, { replace: false }));
+    else if (!earlier) timers.set(name, Object.assign(timer, { replace: false } as const));
   }
 
   cancelTimer(name: string): void {
     this.#timers(name, "ctx.cancelTimer").set(name, { name, cancel: true });
+  }
+
+  /** The named timers with this turn's changes, in the order of their names. */
+  listTimers(): Promise<TimerInfo[]> {
+    const turn = this.#open("ctx.listTimers");
+    const [life, changes] = [turn.life(), [...turn.timers.values()]];
+    life.require("ctx.listTimers");
+    return life.reads.track(
+      life.reads.request({ timers: true }).then(({ timers = [] }) => timersAfter(timers, changes)),
+    );
+  }
+
+  /**
+   * Sends an event to the actor's listeners if the turn commits. Each gets it once and in order, unless `keep` is false.
+   * Such an event may be lost, and a read-only method may emit it.
+   *
+   * @example
+   * ctx.emit("typing", ctx.caller.user, { keep: false });
+   */
+  emit(name: string, data?: unknown, options: { keep?: boolean } = {}): void {
+    this.#open("ctx.emit").life().emit(name, data, options);
+  }
+
+  /**
+   * Deletes the state, the rows, the events and the named timers when the turn commits. The turn's reply, messages and
+   * runs still leave. A later message reaches a new actor, which gets no callback of this one.
+   */
+  destroy(): void {
+    const life = this.#open("ctx.destroy").life();
+    life.require("ctx.destroy");
+    life.isDestroyed = true;
+  }
+
+  /** The time on the worker's clock. */
+  now(): Date {
+    return new Date();
   }
 
   #timers(name: string, what: string, call?: Call): Turn["timers"] {
@@ -201,7 +276,7 @@ export class ActorContext<State = Record<string, unknown>, Path extends string =
   #open(what: string, ...calls: (Call | undefined)[]): Turn {
     for (const call of calls) if (call) this.#turn.unsent.delete(call);
     this.#turn.calls.push(...calls.filter((call) => call instanceof Call));
-    if (!this.#turn.hasReturned) return this.#turn;
-    throw new TypeError(`${what} comes after the method of ${this.path} has returned; await the code that calls it`);
+    checkOpen(this.#turn, what);
+    return this.#turn;
   }
 }

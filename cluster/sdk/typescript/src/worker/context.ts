@@ -43,7 +43,7 @@ export class Context {
   /** The number of this execution, from 1. */
   readonly attempt: number;
   readonly session: string | undefined;
-  /** The API key, JWT subject or `actor:PATH` that started the run. */
+  /** The API key or JWT subject that started the run, or that called the actor that did. */
   readonly owner: string | undefined;
   /** The end user for whom the caller started the run. */
   readonly user: string | undefined;
@@ -65,7 +65,8 @@ export class Context {
     this.agent = frame.agent;
     this.attempt = frame.attempt;
     this.session = frame.session ?? undefined;
-    this.owner = frame.actor ? `actor:${frame.actor}` : (frame.owner ?? undefined);
+    const owner = frame.actor ? `actor:${frame.actor}` : frame.owner;
+    this.owner = (frame.actor_owner === undefined ? owner : frame.actor_owner) ?? undefined;
     this.user = frame.user;
     this.labels = frame.labels ?? {};
     // Python sends a note beside an input.

@@ -59,6 +59,8 @@ export interface RunFrame extends Frame {
   session?: string | null;
   owner?: string | null;
   actor?: string;
+  /** The caller of the turn that has started the run. A node of 0.7.0 does not say. */
+  actor_owner?: string | null;
   parent?: string | null;
   user?: string;
   labels?: Record<string, string>;

@@ -102,7 +102,7 @@ export class Worker {
   readonly #closing = Promise.withResolvers<void>();
   #isClosing = false;
   #wasWelcomed = false;
-  /** The welcomes in a row that have lacked the feature `actor_methods`. */
+  /** The welcomes in a row that have lacked a feature. */
   #unfitWelcomes = 0;
 
   constructor(agents: Iterable<Served>, options?: WorkerOptions);
@@ -188,11 +188,18 @@ export class Worker {
 
   #greet(connection: Connection, { node, features }: Fields): void {
     const { definitions, actors, log } = this.#service;
-    if (!(Array.isArray(features) && features.includes("actor_methods"))) {
+    const offered = Array.isArray(features) ? features : [];
+    const isTooOld = !offered.includes("actor_methods");
+    const unserved = offered.includes("actor_tables")
+      ? undefined
+      : [...actors.values()].find((each) => each.needsTables);
+    if (isTooOld || unserved) {
       // A mesh that has just been created lacks the feature for a moment, so the worker connects once more.
       if (++this.#unfitWelcomes > 1) {
-        const hint = "upgrade the mesh";
-        connection.ending.reject(new MeshError("unsupported", "this SDK needs meshnode 0.7.0 or later", { hint }));
+        const message = isTooOld
+          ? "this SDK needs meshnode 0.7.0 or later"
+          : `the actor ${unserved?.path} needs meshnode 0.8.0 for \`tables\`, \`user\`, \`keptEvents\` or \`browser\``;
+        connection.ending.reject(new MeshError("unsupported", message, { hint: "upgrade the mesh" }));
       }
       return void connection.leave("is not ready for this SDK");
     }
