@@ -18,13 +18,14 @@ SDK = ROOT / "cluster/sdk/typescript"
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "meshnode")
 TOOLS = Path(os.environ.get("MESHNODE_TYPESCRIPT") or CACHE / "typescript")
 TSC = (TOOLS / "bin/node", TOOLS / "lib/node_modules/typescript/bin/tsc")
+ESBUILD = TOOLS / "bin/esbuild"
 # The worker's declarations need these, whatever the target of the user's project is.
 LIBRARIES = '/// <reference lib="es2024.promise" />\n/// <reference lib="esnext.disposable" />\n'
-MISSING = "the npm archive needs Node and TypeScript; install micromamba, and run scripts/setup --typescript"
+MISSING = "the npm archive needs Node, TypeScript and esbuild; install micromamba, and run scripts/setup --typescript"
 
 
 def has_compiler() -> bool:
-    return all(file.exists() for file in TSC)
+    return all(file.exists() for file in (*TSC, ESBUILD))
 
 
 def build_npm_archive(scratch: Path) -> Path:
@@ -36,6 +37,9 @@ def build_npm_archive(scratch: Path) -> Path:
     project = {"extends": str(SDK / "tsconfig.json"), "compilerOptions": options_and_places, "include": sources}
     settings.write_text(json.dumps(project))
     run(*TSC, "--project", settings)
+    # The client as one module, for a page without a build step.
+    flags = ("--bundle", "--format=esm", "--minify", "--keep-names", "--log-level=warning")
+    run(ESBUILD, SDK / "src/index.ts", f"--outfile={package / 'dist/meshnode.js'}", *flags)
 
     manifest = json.loads((SDK / "package.json").read_text())
     for name, source in manifest["exports"].items():

@@ -85,6 +85,9 @@ class Templates(MeshCase):
         subprocess.run([ROOT / "scripts/bundle-chat", bundle := self.mesh.folder / "bundle.js"], check=True)
         is_current = bundle.read_text() == (TEMPLATES / "chat/static/meshnode-chat.js").read_text()
         self.assertTrue(is_current, "the TypeScript SDK has changed; run scripts/bundle-chat")
+        for copy in TEMPLATES.glob("*/static/meshnode.js"):
+            is_current = copy.read_text() == bundle.with_name("meshnode.js").read_text()
+            self.assertTrue(is_current, f"{copy} is outdated; run scripts/bundle-chat")
         renderer = bundle.with_name("markdown.js").read_text()
         is_current = renderer == (TEMPLATES / "chat/static/markdown.js").read_text()
         self.assertTrue(is_current, "the dashboard's Markdown has changed; run scripts/bundle-chat")

@@ -9,6 +9,7 @@ export type ErrorCode =
   | "conflict"
   | "connection_denied"
   | "connection_failed"
+  | "gap"
   | "handler_error"
   | "input_required"
   | "invalid_input"

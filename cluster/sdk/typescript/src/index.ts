@@ -2,9 +2,12 @@
 
 export { type Call, rawCall } from "./actors/call.ts";
 export { remoteActor } from "./actors/interface.ts";
-export type { Actor } from "./actors/types.ts";
+export type { Actor, Positioned } from "./actors/types.ts";
+export type { ActorEvent, EventOptions, Gap, ListedActor } from "./client/actor-reads.ts";
+export { ActorStore, type ActorStoreOptions, type Snapshot } from "./client/actor-store.ts";
 export type { MessageOptions, TellOptions } from "./client/actors.ts";
 export type { Base, BasePutOptions } from "./client/base.ts";
+export type { ActorTokenOptions, TokenOptions } from "./client/browser-tokens.ts";
 export {
   type CallOptions,
   Client,
@@ -13,7 +16,6 @@ export {
   type SessionFilter,
   type StartOptions,
   type Target,
-  type TokenOptions,
 } from "./client/client.ts";
 export type { WaitOptions } from "./client/deadline.ts";
 export type { KVEntry, KVStore, WriteOptions } from "./client/kv.ts";

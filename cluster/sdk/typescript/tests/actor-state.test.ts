@@ -489,11 +489,17 @@ test("a watcher of a stored state gets no default that the actor would draw diff
 
 test("a watcher gets no state that awaits its migration", async () => {
   const state = z.object({ cents: z.int().default(0) });
-  const watched = async (options: ActorOptions, stored: object, storedBy?: string | null) =>
-    define(state, options).at("1")["~actor"].parseState(stored, storedBy);
-  const migrating = { version: "2", migrate: () => ({}) };
+  const watched = async (options: ActorOptions, stored: object, storedBy?: string | null, versions?: string[]) =>
+    define(state, options).at("1")["~actor"].parseState(stored, storedBy, versions);
+  const migrating = { version: "2", migrate: ({ euros }: Untyped) => ({ cents: euros * 100 }) };
   const refusal = { code: "unmigrated_state", message: /state of another version.*, and this code has version 2/ };
-  for (const storedBy of ["1", null]) await assert.rejects(watched(migrating, { cents: 7 }, storedBy), refusal);
+  for (const storedBy of ["1", null])
+    assert.deepEqual(await watched(migrating, { euros: 7 }, storedBy, ["1", "2"]), { cents: 700 });
+  // The state is newer, or may be, or `migrate` fails.
+  await assert.rejects(watched(migrating, { euros: 7 }, "10", ["2", "10"]), refusal);
+  await assert.rejects(watched(migrating, { euros: 7 }, "1"), refusal);
+  await assert.rejects(watched(migrating, { cents: 7 }, null), refusal);
+  await assert.rejects(watched({}, { euros: 7 }, "1", ["1", "2"]), { message: /the mesh has version 2/ });
   await assert.rejects(watched({ version: "2" }, { euros: 7 }), refusal);
   assert.deepEqual(await watched({ version: "2" }, { cents: 7 }, "1"), { cents: 7 });
   for (const storedBy of ["2", undefined])

@@ -1,7 +1,15 @@
 // What the compiler accepts and refuses in code that uses actors. `tsc` checks this file, and nothing executes it.
 
-import type { Client } from "../src/index.ts";
-import { type ActorContext, actor, agent, method, remoteActor, type StandardSchema } from "../src/worker/index.ts";
+import { ActorStore, type Client } from "../src/index.ts";
+import {
+  type ActorContext,
+  actor,
+  agent,
+  method,
+  remoteActor,
+  type StandardSchema,
+  table,
+} from "../src/worker/index.ts";
 
 type Same<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false;
 /** Unlike an assignment, this also refuses `any`. */
@@ -138,3 +146,49 @@ client.actor(bank, "eu");
 await client.actor(stock, "tea").take_out({});
 // @ts-expect-error: an actor is no agent
 await client.call(account, null);
+
+const room = actor({
+  path: "/rooms/{tenant}/{name}",
+  tables: {
+    lines: table({ key: "integer", value: money }),
+    tags: table({ key: ["string", "integer"], value: { type: "string" } }),
+  },
+  methods: {
+    post: method({
+      browser: true,
+      async run(_, ctx) {
+        ctx.tables.lines.put(1, { amount: 1 });
+        is<{ amount: number; note: string } | undefined>()(await ctx.tables.lines.get(1));
+        is<[[string, number], string][]>()(await ctx.tables.tags.list({ prefix: ["a"], after: ["a", 1], before: "b" }));
+        // @ts-expect-error: a wrong key
+        ctx.tables.tags.delete([1, "a"]);
+        // @ts-expect-error: a wrong value
+        ctx.tables.lines.put(1, { amount: "1" });
+        // @ts-expect-error: no such table
+        ctx.tables.notes;
+      },
+    }),
+    page: method({
+      readonly: true,
+      async run(_, ctx) {
+        // @ts-expect-error: the method is read-only
+        ctx.tables.lines.delete(1);
+        return (await ctx.tables.lines.list({ reverse: true })).map(([, { note }]) => note);
+      },
+    }),
+  },
+});
+
+const lobby = client.actor(room, "acme", "lobby");
+is<string[]>()((await lobby.page({}, { withPosition: true })).value);
+const store = new ActorStore(client, lobby, {
+  load: (options) => lobby.page({}, options),
+  reduce: (all, { name }) => [...all, name],
+});
+is<string[] | undefined>()(store.getSnapshot().value);
+for await (const { state } of client.actors(account)) is<{ balance: number }>()(state);
+for await (const { params } of client.actors(room, { tenant: "acme" })) is<string>()(params.name);
+// @ts-expect-error: the path has no such placeholder
+client.actors(room, { shop: "acme" });
+await client.createToken({ actors: [room.at("acme", "lobby"), room.all({ tenant: "acme" }), lobby], user: "ann" });
+is<unknown>()(await client.actor("/rooms/{tenant}/{name}", "acme", "lobby").post?.({ text: "Hello" }));

@@ -1,4 +1,4 @@
-// A worker that esbuild has bundled into one file.
+// A worker and a page that esbuild has bundled into one file.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -18,6 +18,13 @@ const root = mkdtempSync(`${tmpdir()}/meshnode-`);
 after(async () => {
   rmSync(root, { recursive: true });
   await node.stop();
+});
+
+test("a page that imports an actor's definition needs none of Node's modules", { skip }, async () => {
+  const sources = ["index", "actors/index"].map((name) => `${import.meta.dirname}/../src/${name}.ts`);
+  const flags = ["--bundle", "--platform=browser", "--format=esm", `--outdir=${root}/page`, "--log-level=error"];
+  const bundler = spawn(ESBUILD, [...sources, ...flags], { stdio: "inherit" });
+  assert.equal(await new Promise((resolve) => bundler.on("exit", resolve)), 0);
 });
 
 for (const [format, extension] of Object.entries({ cjs: "cjs", esm: "mjs" })) {

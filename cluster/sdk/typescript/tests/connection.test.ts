@@ -75,6 +75,36 @@ test("a silent node is left, except by what cannot be repeated", async () => {
   assert.deepEqual([(await once)?.value, channel.isUsable], ["late", false]);
 });
 
+test("a browser probes a quiet node, and leaves one that does not answer", async (context) => {
+  const sent: string[] = [];
+  const send = (line: string) => void sent.push(line);
+  const wire = { heard: 0, closed: new Promise<void>(() => {}), send, async close() {}, onMessage(_: string) {} };
+  let [tick, time] = [() => {}, Date.now()];
+  const { now } = Date;
+  context.after(() => Object.assign(Date, { now }));
+  Date.now = () => time;
+  const everySecond = (action: () => void) => {
+    tick = action;
+    return () => {};
+  };
+  const wait = (seconds: number) => {
+    for (let second = 0; second < seconds; second++, tick()) time += 1000;
+  };
+  const opened = Promise.resolve<Wire>(wire);
+  const platform = { isBrowser: true, open: () => opened, soon: (action: () => void) => action(), everySecond };
+  const channel = new Channel(platform, { url }, () => {});
+  await opened;
+  const request = { method: "GET", path: "/", body: undefined, headers: () => ({}), actor: undefined };
+  const stream = channel.send({ ...request, waits: true, once: false }, 0, new Attempt());
+  wait(20);
+  assert.deepEqual(sent.slice(1), ['{"id":2,"method":"GET","path":"/healthz"}']);
+  wire.heard++;
+  wait(24);
+  assert.deepEqual([sent.length, channel.isUsable], [3, true]);
+  wait(1);
+  await assert.rejects(stream, { isSilence: true });
+});
+
 test("slots are reused only after an answer, and a new id follows the last", () => {
   const slots = new Slots();
   const [first, second] = [slots.take(), slots.take()];

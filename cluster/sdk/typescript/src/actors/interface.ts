@@ -1,14 +1,14 @@
 // What callers need of a type of actor, whether its code is here or in another language.
 
-import { sdkError } from "../errors.ts";
-import { exact, isPlainObject, type Values } from "../values.ts";
+import { isPlainObject, type Values } from "../values.ts";
 import { checkOptions } from "../worker/options.ts";
 import { type JsonSchema, jsonSchemaOf, type Parsed, type Schema } from "../worker/schema.ts";
 import { Call, type Callee } from "./call.ts";
 import { FieldSchema } from "./fields.ts";
-import { Pattern } from "./paths.ts";
-import { RESERVED, StateSchema } from "./state-schema.ts";
-import type { Actor, Address, ArgsOf, StateOf } from "./types.ts";
+import { observed } from "./observed.ts";
+import { canonicalPath, Pattern } from "./paths.ts";
+import { StateSchema } from "./state-schema.ts";
+import type { Actor, Address, ArgsOf, Group, StateOf } from "./types.ts";
 
 export interface Signature {
   /** It tells operators and models what the method does. */
@@ -54,8 +54,15 @@ export class ActorInterface {
 
   at(...ids: string[]): Address {
     const path = this.pattern.fill(ids);
-    const parseState = (stored: Values, storedBy?: string | null) => this.#watched(path, stored, storedBy);
-    return { ...this.calls(path), "~actor": { path, parseState } };
+    return { ...this.calls(path), "~actor": this.address(path) };
+  }
+
+  all(ids: Record<string, string> = {}): Group {
+    return new ActorGroup(this.pattern.narrow(ids));
+  }
+
+  address(path: string): Address["~actor"] {
+    return { path, parseState: (...entry) => observed(this, path, ...entry) };
   }
 
   /** For each method, a function that makes its call. The function is a tool too, whose model cannot change `path`. */
@@ -68,45 +75,49 @@ export class ActorInterface {
     });
     return Object.fromEntries(entries);
   }
+}
 
-  /**
-   * The state for a watcher. Only a turn migrates it, and until then its fields would show their defaults. `storedBy` is
-   * the version that has stored it, which is null for code without one, and undefined if the node does not say.
-   */
-  async #watched(path: string, stored: Values, storedBy?: string | null): Promise<Values> {
-    const { state, version } = this;
-    const names = Object.keys(stored).filter((name) => !RESERVED.includes(name));
-    const lacksField = Object.keys(state.json.properties ?? {}).some((name) => !names.includes(name));
-    const hasOtherFields = lacksField && names.some((name) => !state.has(name));
-    const mayBeOther = version !== undefined && storedBy !== version && names.length > 0;
-    const hint = "call any of its methods, which migrates it, or watch its path for the stored keys";
-    if (mayBeOther && (hasOtherFields || (this.migrate && storedBy !== undefined))) {
-      const origin = storedBy ? `another version (${storedBy})` : "another version";
-      throw sdkError("unmigrated_state", `${path} has the state of ${origin}, and this code has version ${version}`, {
-        hint,
-      });
-    }
-    const what = `the state of ${path}`;
-    for (const name of names) if (state.has(name)) exact(stored[name], what, "invalid_state");
-    const keys = () => structuredClone(Object.fromEntries(names.map((name) => [name, stored[name]])));
-    const values = await state.read(keys, what);
-    // A new actor is shown with its defaults, since watching often begins before its first message.
-    const drawn = names.length > 0 && (await state.drawnIn(values, keys));
-    if (drawn) throw sdkError("unmigrated_state", `${what} has yet to store its default at ${drawn}`, { hint });
-    return values;
+export class ActorGroup implements Group {
+  readonly "~pattern": string;
+
+  constructor(pattern: string) {
+    this["~pattern"] = pattern;
   }
 }
 
+/** An actor that is known only by its path. Its state is the stored keys. */
+export const untyped = (path: string): ActorInterface => new ActorInterface(path, undefined);
+
+/** `what` names the function that has got the actor. */
+export function addressOf(actor: Address | string, what: string): Address["~actor"] {
+  const address = typeof actor === "string" ? untyped("/any").address(canonicalPath(actor)) : actor?.["~actor"];
+  if (!address) throw new TypeError(`${what} takes one actor, such as account.at("ann"), or its path`);
+  return address;
+}
+
+type Ask<Options> = (call: Call, options?: Options) => unknown;
+
 /** For each method, a function that passes its call to `ask`. */
-export function clientOf<Options>(
-  actor: object,
-  ids: string[],
-  ask: (call: Call, options?: Options) => unknown,
-): never {
+export function clientOf<Options>(actor: object, ids: string[], ask: Ask<Options>): never {
   if (!(actor instanceof ActorInterface)) throw new TypeError("an actor is what `actor` or `remoteActor` returns");
-  const entries = Object.entries(actor.calls(actor.pattern.fill(ids)));
+  const path = actor.pattern.fill(ids);
+  const entries = Object.entries(actor.calls(path));
   const bound = entries.map(([name, make]) => [name, (args: unknown, options?: Options) => ask(make(args), options)]);
-  return Object.fromEntries(bound) as never;
+  return Object.defineProperty(Object.fromEntries(bound), "~actor", { value: actor.address(path) }) as never;
+}
+
+/** Like `clientOf`, with a method for each name. Promises, JSON and frameworks look for the names that it leaves out. */
+export function untypedClientOf<Options>(pattern: string, ids: string[], ask: Ask<Options>): never {
+  const actor = untyped(pattern);
+  const path = actor.pattern.fill(ids);
+  const get = (target: object, name: string | symbol) => {
+    if (typeof name === "symbol" || name in target || !/^(?!then$|toJSON$)[A-Za-z]\w{0,63}$/.test(name)) {
+      return Reflect.get(target, name);
+    }
+    const method = { name, isPrivate: false, isRemote: true, input: actor.state };
+    return (args: unknown = {}, options?: Options) => ask(new Call(path, method, args), options);
+  };
+  return new Proxy({ "~actor": actor.address(path) }, { get }) as never;
 }
 
 type Described<M> = {

@@ -59,11 +59,34 @@ export type ActorClient<M extends Methods, Options> = {
   readonly [Name in Public<M>]: (...args: Arguments<M[Name]["args"], [options?: Options]>) => Promise<M[Name]["reply"]>;
 };
 
+/** A reply, and the place in its actor's events at which its turn has ended. */
+export interface Positioned<Reply> {
+  value: Reply;
+  /** It is undefined until every node has meshnode 0.8.0, and for an actor without methods. */
+  position: string | undefined;
+}
+
+/** Like `ActorClient`, for a client, which can also ask for a reply's position. */
+export type ActorHandle<State, M extends Methods, Options> = Address<State> & {
+  readonly [Name in Public<M>]: {
+    (args: M[Name]["args"], options: Options & { withPosition: true }): Promise<Positioned<M[Name]["reply"]>>;
+    (...args: Arguments<M[Name]["args"], [options?: Options]>): Promise<M[Name]["reply"]>;
+  };
+};
+
+/** The methods of an actor that is known only by its path. */
+export type AnyMethods = Record<string, { args: Record<string, unknown>; reply: unknown; isPrivate: false }>;
+
+/** Several actors of one type. */
+export interface Group {
+  readonly "~pattern": string;
+}
+
 /** The address of one actor. */
 export interface Address<State = unknown> {
   readonly "~actor": {
     readonly path: string;
-    parseState(stored: Record<string, unknown>, storedBy?: string | null): Promise<State>;
+    parseState(stored: Record<string, unknown>, storedBy?: string | null, versions?: readonly string[]): Promise<State>;
   };
 }
 
@@ -78,6 +101,8 @@ export interface Actor<Path extends string = string, State = unknown, M extends 
    * await client.tell(account.at("ann").credit({ amount: 5 }), { delayMs: 60_000 });
    */
   at(...ids: Ids<Path>): Address<State> & Calls<M, Public<M>>;
+  /** The actors with these ids and any others, for a token: `conversation.all({ tenant })`. */
+  all(ids?: Partial<Params<Path>>): Group;
   /** Only for the compiler. */
   readonly "~types"?: { methods: M };
 }

@@ -1,7 +1,7 @@
-// Calls actors, and watches their state.
+// Calls actors.
 
 import { type Call, checkCall } from "../actors/call.ts";
-import type { Address } from "../actors/types.ts";
+import type { Positioned } from "../actors/types.ts";
 import { MeshError, sdkError } from "../errors.ts";
 import { exact } from "../values.ts";
 import { checkOptions, duration } from "../worker/options.ts";
@@ -21,21 +21,23 @@ export interface TellOptions extends MessageOptions {
   delayMs?: number;
 }
 
-interface WatchEvent {
-  name: string;
-  state?: Record<string, unknown>;
-  code_version?: string | null;
+export interface AskOptions extends MessageOptions {
+  /** The result is `{ value, position }`. From that position, `events` yields exactly the events of later turns. */
+  withPosition?: boolean;
 }
 
 const CONSUMED_KEYS_MAX = 100;
 const ERASED = "was deleted before it had processed the message";
 const DEADLINE_MS_MAX = 3_600_000;
 
-export async function ask(transport: Transport, call: Call, options: MessageOptions): Promise<unknown> {
-  checkOptions(options, "idempotencyKey signal timeoutMs", "the call of an actor");
-  const reply = await post(transport, "call", call, options);
-  const what = `the reply of ${call}`;
-  return await parse(call.method?.reply, exact(reply, what), what, "invalid_output");
+export async function ask(transport: Transport, call: Call, options: AskOptions): Promise<unknown> {
+  checkOptions(options, "idempotencyKey withPosition signal timeoutMs", "the call of an actor");
+  const { withPosition = false } = options;
+  if (typeof withPosition !== "boolean") throw new TypeError("withPosition is true or false");
+  const result = await post(transport, "call", call, options);
+  const [what, reply] = [`the reply of ${call}`, withPosition ? (result as Positioned<unknown>).value : result];
+  const value = await parse(call.method?.reply, exact(reply, what), what, "invalid_output");
+  return withPosition ? { value, position: (result as Positioned<unknown>).position } : value;
 }
 
 export async function tell(transport: Transport, call: Call, options: TellOptions): Promise<string> {
@@ -43,23 +45,12 @@ export async function tell(transport: Transport, call: Call, options: TellOption
   return ((await post(transport, "send", call, options)) as { id: string }).id;
 }
 
-export async function* watch<State>(transport: Transport, actor: Address<State>, options: WaitOptions) {
-  checkOptions(options, "signal timeoutMs", "watch");
-  const address = actor?.["~actor"];
-  if (!address) throw new TypeError('watch takes one actor, such as account.at("ann")');
-  const deadline = new Deadline(`the watch of ${address.path}`, options, Infinity);
-  let latest: string | undefined;
-  for await (const event of transport.events({ path: routeOf("watch", address.path) }, deadline)) {
-    const { name, state = {}, code_version: storedBy } = event as WatchEvent;
-    // A node repeats the state for a new connection, and after a turn that has only read it.
-    const text = JSON.stringify(state, (_, part) => (typeof part === "bigint" ? `${part}` : part));
-    if (name !== "state" || text === latest) continue;
-    latest = text;
-    yield await address.parseState(state, storedBy);
-  }
-}
-
-async function post(transport: Transport, verb: "call" | "send", call: Call, options: TellOptions): Promise<unknown> {
+async function post(
+  transport: Transport,
+  verb: "call" | "send",
+  call: Call,
+  options: TellOptions & AskOptions,
+): Promise<unknown> {
   checkCall(call, verb === "call" ? "ask" : "tell");
   refuseInTurn(`a client cannot send ${call}`);
   const path = withQuery(routeOf(verb, call.path), { method: call.method?.name });
@@ -92,11 +83,15 @@ async function post(transport: Transport, verb: "call" | "send", call: Call, opt
       const onConflict = (message: string) => {
         isConsumed = !message.includes(ERASED);
       };
+      let position: string | undefined;
+      const onHeaders = (headers: Pick<Headers, "get">) => {
+        position = headers.get("Meshnode-Position") ?? undefined;
+      };
       try {
-        const request = { path, body: call.json, actor: call.path, waits: verb === "call", lateHeaders };
+        const request = { path, body: call.json, actor: call.path, waits: verb === "call", lateHeaders, onHeaders };
         const reply = await transport.json({ method: "POST", ...request, onRefusal, onFailure, onConflict }, deadline);
         isAnswered = true;
-        return reply;
+        return options.withPosition ? { value: reply, position } : reply;
       } catch (error) {
         // An earlier execution of the step has sent this message, and it has ended without an effect.
         if (derived && isConsumed && consumed < CONSUMED_KEYS_MAX) continue;
@@ -107,11 +102,12 @@ async function post(transport: Transport, verb: "call" | "send", call: Call, opt
       }
     }
   };
-  return await recorded(verb === "call" ? "ask" : "tell", { path, body: call.json }, send, isEffect);
+  const name = verb === "send" ? "tell" : options.withPosition ? "ask_with_position" : "ask";
+  return await recorded(name, { path, body: call.json }, send, isEffect);
 }
 
 /** `URL` would resolve a segment of dots, and the request would go to another actor or route. */
-function routeOf(verb: string, path: string): string {
+export function routeOf(verb: string, path: string): string {
   if (/\/\.\.?(\/|$)/.test(path)) throw new TypeError(`a client cannot reach ${path}, since URLs have no '.' or '..'`);
   return `/v1/${verb}${path}`;
 }

@@ -20,6 +20,12 @@ export class Carrier {
   hasConnected = false;
   readonly #channels = new Map<string, Channel>();
   #httpWindows: readonly [short: Window, long: Window] | undefined;
+  readonly #renew: (() => Promise<string>) | undefined;
+
+  /** `renew` gets the next token for an open connection. */
+  constructor(renew?: () => Promise<string>) {
+    this.#renew = renew;
+  }
 
   /** Resolves to `undefined` if the request needs HTTP. `headUnits` is the length of its path and its headers. */
   async overSocket(
@@ -61,16 +67,18 @@ export class Carrier {
   }
 
   #channelTo(node: NodeAddress): Channel | undefined {
-    const sockets = platform();
+    const sockets = platform(node);
     if (!sockets) return undefined;
     const known = this.#channels.get(node.url);
+    if (sockets.isBrowser && known?.isUsable) return known;
     if (known && known.node.token === node.token && known.node.namespace === node.namespace) {
       if (known.isUsable) return known;
       if (performance.now() < known.refusedUntil) return undefined;
     }
-    const channel = new Channel(sockets, node, () => {
+    const onOpen = () => {
       this.hasConnected = true;
-    });
+    };
+    const channel = new Channel(sockets, node, onOpen, this.#renew);
     this.#channels.set(node.url, channel);
     return channel;
   }

@@ -14,6 +14,8 @@ const UNREAD_BYTES_MAX = 1 << 20;
 /** The node sends at most 16 frames of a body ahead. */
 const CONFIRMED_FRAMES = 8;
 const SILENCE_SECONDS = 10;
+/** A browser sends a probe after so long a silence. The first applies while a call is open. */
+const [PROBE_CALL_MS, PROBE_MS] = [2000, 15_000];
 /** Each connection takes one of the node's limited slots. */
 const IDLE_MS = 15_000;
 const [REFUSED_MS, UNAVAILABLE_MS] = [60_000, 1000];
@@ -48,12 +50,14 @@ export class Channel {
   #heard = 0;
   /** Time in which the event loop is blocked counts as one second at most. */
   #silentSeconds = 0;
+  #heardAt = Date.now();
+  #isProbing = false;
 
-  constructor(platform: Platform, node: NodeAddress, onOpen: () => void) {
+  constructor(platform: Platform, node: NodeAddress, onOpen: () => void, renew?: () => Promise<string>) {
     this.node = node;
     this.#platform = platform;
     this.#stopTicking = platform.everySecond(() => this.#tick());
-    platform.open(node, "/v1/connect").then(
+    platform.open(node, "/v1/connect", renew).then(
       (wire) => {
         onOpen();
         this.#open(wire);
@@ -102,6 +106,11 @@ export class Channel {
 
   /** HTTP reports why a node cannot be reached, and may get through a proxy that the program has set for `fetch`. */
   #refuse({ details = {} }: Partial<MeshError>): void {
+    if (details.is_unreachable) {
+      this.#isUsable = false;
+      for (const exchange of this.#exchanges) this.#fail(exchange, "it does not answer");
+      return void this.#shut();
+    }
     const isLasting = details.is_silent || (details.status && ![429, 502, 503, 504].includes(details.status as number));
     this.refusedUntil = performance.now() + (isLasting ? REFUSED_MS : UNAVAILABLE_MS);
     if (details.is_silent) this.#leaveSilentNode();
@@ -175,10 +184,20 @@ export class Channel {
 
   #tick(): void {
     if (!this.#wire) return;
-    this.#silentSeconds = this.#wire.heard === this.#heard ? this.#silentSeconds + 1 : 0;
-    this.#heard = this.#wire.heard;
+    if (this.#wire.heard !== this.#heard) {
+      [this.#heard, this.#heardAt, this.#silentSeconds, this.#isProbing] = [this.#wire.heard, Date.now(), 0, false];
+    } else if (this.#isProbing || !this.#platform.isBrowser) this.#silentSeconds++;
+    else this.#probe();
     if (this.#silentSeconds >= SILENCE_SECONDS - 1) this.#leaveSilentNode();
     if (!this.isUsable && this.#exchanges.size === 0) this.#shut();
+  }
+
+  /** Any answer shows that the node is there, also a refusal. */
+  #probe(): void {
+    const hasCall = [...this.#exchanges].some(({ outgoing }) => !outgoing.waits);
+    if (this.#exchanges.size === 0 || Date.now() - this.#heardAt < (hasCall ? PROBE_CALL_MS : PROBE_MS)) return;
+    this.#isProbing = true;
+    this.#queue(-++this.#lastId, `{"id":${this.#lastId},"method":"GET","path":"/healthz"}`);
   }
 
   /** A request that cannot be sent again is better off waiting for a frozen node. */
@@ -193,10 +212,13 @@ export class Channel {
   #receive(frame: Frame): void {
     const exchange = this.#started.get(frame.id ?? 0);
     if (!exchange) {
-      if (!frame.id && !frame.window) this.#reason = `it has closed the connection with ${JSON.stringify(frame)}`;
+      if (!frame.id && !frame.window && !frame.authorized)
+        this.#reason = `it has closed the connection with ${JSON.stringify(frame)}`;
       return;
     }
     if (frame.broken) return void this.#fail(exchange, "it has broken the response off");
+    // The token has expired or is revoked, and the next one needs a new connection.
+    if (frame.status === 401 && this.#platform.isBrowser) this.#isUsable = false;
     if (!exchange.reply) {
       exchange.reply = new FrameReply(frame);
       if (frame.more) exchange.reply.onRead = () => this.#confirm(exchange);

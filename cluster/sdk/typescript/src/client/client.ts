@@ -1,14 +1,16 @@
 import type { Call } from "../actors/call.ts";
-import { clientOf } from "../actors/interface.ts";
-import type { Actor, ActorClient, Address, Ids, Methods } from "../actors/types.ts";
+import { clientOf, untyped, untypedClientOf } from "../actors/interface.ts";
+import type { Actor, ActorHandle, Address, AnyMethods, Ids, Methods, Params, Positioned } from "../actors/types.ts";
 import type { Agent } from "../agent-type.ts";
 import { MeshError, sdkError } from "../errors.ts";
 import type { NodeOptions } from "../nodes.ts";
 import { inputFor } from "../round-trip/agents.ts";
-import { encode } from "../values.ts";
+import { encode, type Values } from "../values.ts";
 import { checkOptions } from "../worker/options.ts";
-import { ask, type MessageOptions, type TellOptions, tell, watch } from "./actors.ts";
+import { type ActorEvent, actors, type EventOptions, events, exists, type ListedActor, watch } from "./actor-reads.ts";
+import { type AskOptions, ask, type MessageOptions, type TellOptions, tell } from "./actors.ts";
 import { Base, pathOfBases } from "./base.ts";
+import { type ActorTokenOptions, actorToken, sessionToken, type TokenOptions } from "./browser-tokens.ts";
 import { base64Of } from "./bytes.ts";
 import { Deadline, type WaitOptions } from "./deadline.ts";
 import { currentRecorder, currentStep, derivedKey, idempotencyKey, recorded, refuseInTurn } from "./keys.ts";
@@ -36,15 +38,9 @@ export interface ClientOptions extends Omit<NodeOptions, "token"> {
   /**
    * An API key, a JWT, a browser's token or the admin token. The default is `MESHNODE_API_KEY`, or else
    * `MESHNODE_ADMIN_TOKEN`. A function is called for the first request, and again when a node refuses its token.
+   * In a browser it is also called before the token expires.
    */
   token?: string | TokenSource;
-}
-
-export interface TokenOptions extends WaitOptions {
-  /** The end user whose page gets the token. */
-  user?: string;
-  /** An hour by default, and at most a day. */
-  expiresInMs?: number;
 }
 
 export interface CallOptions extends WaitOptions {
@@ -211,17 +207,21 @@ export class Client {
    *
    * @example
    * const balance = await mesh.actor(account, "ann").credit({ amount: 5 });
+   * const untyped = await mesh.actor("/accounts/{user}", "ann").credit({ amount: 5 });
    */
-  actor<Path extends string, M extends Methods>(
-    actor: Actor<Path, unknown, M>,
+  actor<Path extends string, State = Values, M extends Methods = AnyMethods>(
+    actor: Actor<Path, State, M> | Path,
     ...ids: Ids<NoInfer<Path>>
-  ): ActorClient<M, MessageOptions> {
-    return clientOf<MessageOptions>(actor, ids, (call, options) => this.ask(call, options));
+  ): ActorHandle<State, M, MessageOptions> {
+    const send = (call: Call, options?: MessageOptions) => this.ask(call, options);
+    return typeof actor === "string" ? untypedClientOf(actor, ids, send) : clientOf(actor, ids, send);
   }
 
   /** Sends a call to its actor, and returns the reply. */
-  ask<Reply>(call: Call<Reply>, options: MessageOptions = {}): Promise<Reply> {
-    return ask(this.#transport, call, options) as Promise<Reply>;
+  ask<Reply>(call: Call<Reply>, options: MessageOptions & { withPosition: true }): Promise<Positioned<Reply>>;
+  ask<Reply>(call: Call<Reply>, options?: MessageOptions): Promise<Reply>;
+  ask(call: Call, options: AskOptions = {}): Promise<unknown> {
+    return ask(this.#transport, call, options);
   }
 
   /**
@@ -240,8 +240,39 @@ export class Client {
    * @example
    * for await (const { balance } of mesh.watch(account.at("ann"))) console.log(balance);
    */
-  watch<State>(actor: Address<State>, options: WaitOptions = {}): AsyncGenerator<State> {
-    return watch(this.#transport, actor, options);
+  watch<State = Values>(actor: Address<State> | string, options: WaitOptions = {}): AsyncGenerator<State> {
+    return watch(this.#transport, actor, options) as AsyncGenerator<State>;
+  }
+
+  /**
+   * Yields an actor's events, each kept one once and in order. It resumes at any node, after any time offline.
+   *
+   * @example
+   * const { value, position } = await chat.page({}, { withPosition: true });
+   * for await (const { name, data } of mesh.events(chat, { after: position, onGap: reload })) console.log(name, data);
+   */
+  events<Data = unknown>(actor: Address | string, options: EventOptions = {}): AsyncGenerator<ActorEvent<Data>> {
+    return events(this.#transport, actor, options) as AsyncGenerator<ActorEvent<Data>>;
+  }
+
+  /**
+   * The actors of a type that have a state, rows or timers, and these ids. `timeoutMs` applies to each page.
+   *
+   * @example
+   * for await (const { params, state } of mesh.actors(conversation, { tenant: "acme" })) console.log(params, state);
+   */
+  actors<Path extends string, State = Values, M extends Methods = Methods>(
+    type: Actor<Path, State, M> | Path,
+    ids: Partial<Params<NoInfer<Path>>> = {},
+    options: WaitOptions = {},
+  ): AsyncGenerator<ListedActor<State, Params<Path>>> {
+    const described = typeof type === "string" ? untyped(type) : type;
+    return actors(this.#transport, described, ids as Record<string, string>, options) as never;
+  }
+
+  /** Whether an actor has a state, rows or timers. It starts no turn. */
+  exists(actor: Address | string, options: WaitOptions = {}): Promise<boolean> {
+    return exists(this.#transport, actor, options);
   }
 
   /** A handle to an existing run. It makes no request. */
@@ -289,20 +320,18 @@ export class Client {
   }
 
   /**
-   * A token for a browser. It reaches only this session, and ends with this client's key.
+   * A token for a browser. It reaches only this session, or only the methods of these actors that have `browser: true`.
+   * It ends with this client's key.
    *
    * @example
-   * const { token } = await mesh.createToken("support", "s1", { user: "ann" });
+   * const chat = await mesh.createToken("support", "s1", { user: "ann" });
+   * const desk = await mesh.createToken({ actors: [conversation.at("acme", name)], user: name, claims: { role } });
    */
-  async createToken(agent: Named, session: string, options: TokenOptions = {}): Promise<BrowserToken> {
-    checkOptions(options, `user expiresInMs ${WAITING}`, "createToken");
-    const { user, expiresInMs = 3_600_000 } = options;
-    const body = encode(
-      { agent: nameOf(agent), session, user, expires_in: Math.ceil(expiresInMs / 1000) },
-      "the token",
-    );
-    const deadline = new Deadline("the request for a token", options);
-    return this.#transport.json({ method: "POST", path: "/v1/tokens", body }, deadline);
+  createToken(options: ActorTokenOptions): Promise<BrowserToken>;
+  createToken(agent: Named, session: string, options?: TokenOptions): Promise<BrowserToken>;
+  async createToken(first: Named | ActorTokenOptions, session?: string, options: TokenOptions = {}) {
+    if (session === undefined) return await actorToken(this.#transport, first as ActorTokenOptions);
+    return await sessionToken(this.#transport, nameOf(first as Named), session, options);
   }
 
   /** The sessions that match, the latest first. `timeoutMs` applies to each page. */

@@ -7,6 +7,9 @@ import { base64Of, contentOf } from "./bytes.ts";
 export interface Frame {
   id?: number;
   window?: number;
+  authorized?: boolean;
+  expires_in_ms?: number;
+  error?: unknown;
   status?: number;
   headers?: Record<string, string>;
   body?: unknown;

@@ -23,6 +23,8 @@ export interface SubscribeOptions {
   channel?: string;
   /** Each message goes to one subscriber of a group. */
   queueGroup?: string;
+  /** Is called when messages may have been lost, by a slow loop or a lost connection. Without it, that is only logged. */
+  onGap?: () => unknown;
   /** How long to wait for each event. By default there is no limit. */
   timeoutMs?: number;
   signal?: AbortSignal;
@@ -50,8 +52,9 @@ export async function publish(store: Store, subject: string, payload: unknown, o
 }
 
 export async function* subscribe(store: Store, options: SubscribeOptions): AsyncGenerator<unknown> {
-  checkOptions(options, "subject agent channel queueGroup timeoutMs signal", "subscribe");
-  const { agent, channel, queueGroup } = options;
+  checkOptions(options, "subject agent channel queueGroup onGap timeoutMs signal", "subscribe");
+  const { agent, channel, queueGroup, onGap } = options;
+  if (onGap !== undefined && typeof onGap !== "function") throw new TypeError("`onGap` is a function");
   if ([options.subject, agent, channel].filter((each) => each !== undefined).length !== 1) {
     throw new TypeError("subscribe needs one of `subject`, `agent` and `channel`");
   }
@@ -62,10 +65,22 @@ export async function* subscribe(store: Store, options: SubscribeOptions): Async
   const expire = () => silence.abort(sdkError("timeout", `no message on ${subject} within ${timeoutMs} ms`));
   const arm = () => timeoutMs && setTimeout(expire, Math.min(timeoutMs, 2 ** 31 - 1));
   const signal = options.signal ? AbortSignal.any([options.signal, silence.signal]) : silence.signal;
-  let timer = arm();
+  let [timer, previous] = [arm(), ""];
   try {
     for await (const event of store.listen<Row & { headers: Record<string, string> }>(path, signal)) {
-      if (event.name === "dropped") console.warn(`meshnode: a subscriber of ${subject} is too slow, and lost messages`);
+      // A node of 0.7.0 sends only `dropped`, and a later one a `gap` behind it. `ready` begins each connection.
+      const isGap =
+        event.name === "dropped" ||
+        (event.name === "gap" ? previous !== "dropped" : event.name === "ready" && !!previous);
+      previous = event.name;
+      if (isGap && onGap) {
+        clearTimeout(timer);
+        await onGap();
+        timer = arm();
+      } else if (isGap) {
+        const problem = event.name === "dropped" ? "is too slow, and lost" : "was cut off, and may have lost";
+        console.warn(`meshnode: a subscriber of ${subject} ${problem} messages`);
+      }
       if (event.name !== "message") continue;
       clearTimeout(timer);
       const payload = contentOf(event) ?? new Uint8Array();

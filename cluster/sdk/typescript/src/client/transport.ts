@@ -1,6 +1,6 @@
 // Requests and server-sent events to a list of nodes, with failover.
 
-import { fromActor, fromWire, MeshError, sdkError } from "../errors.ts";
+import { fromActor, fromWire, isFromSdk, MeshError, sdkError, type WireError } from "../errors.ts";
 import { connectionHint, findNodes, NO_NODE_HINT, type NodeAddress, type NodeOptions } from "../nodes.ts";
 import { decode } from "../values.ts";
 import { Attempt, type Outgoing, type Reply, Unanswered } from "./attempt.ts";
@@ -8,6 +8,7 @@ import { Carrier } from "./carrier.ts";
 import type { Deadline } from "./deadline.ts";
 import { isStream } from "./fetch.ts";
 import { recorded } from "./keys.ts";
+import { EventParser, type ServerEvent } from "./server-events.ts";
 import { Slots } from "./slots.ts";
 import type { RenewedToken } from "./token.ts";
 import type { RunEvent } from "./types.ts";
@@ -29,6 +30,8 @@ export interface Request {
   waits?: boolean;
   /** It is for a file, or for a header that only HTTP has. */
   needsHttp?: boolean;
+  /** It follows an actor for as long as its caller reads. The node may end it with an event `error`. */
+  isListener?: boolean;
   /** Whether a stream that keeps ending without an event has none left. */
   isExhausted?: () => Promise<boolean>;
   /** Gets the headers of a successful response. */
@@ -47,6 +50,9 @@ const ANSWER_MS = 10_000;
 const LOOKUP_MS = 20;
 const NOT_CONNECTED =
   /ECONNREFUSED|ENOENT|ENOTFOUND|EAI_AGAIN|E(HOST|NET)UNREACH|CONNECT_TIMEOUT|Connection ?refused|certificate|before secure TLS/i;
+/** The codes with which a node ends a stream that another request may resume. */
+const PASSING_CODES = ["unavailable", "overloaded", "deadline_exceeded", "internal", "unauthenticated"];
+const RESUME_MS = 250;
 const BROWSER_HINT = "check the URL, and that the node was started with --cors-origin and this page's origin";
 
 /** A failure after which another node, or a later request, may succeed. */
@@ -67,7 +73,7 @@ class Setback extends Error {
 /** Stays with a node until it fails. */
 export class Transport {
   readonly slots = new Slots();
-  readonly #carrier = new Carrier();
+  readonly #carrier: Carrier;
   readonly #options: NodeOptions;
   readonly #token: RenewedToken | undefined;
   /** The preferred node first. */
@@ -77,6 +83,7 @@ export class Transport {
   constructor(options: NodeOptions, token?: RenewedToken) {
     this.#options = options;
     this.#token = token;
+    this.#carrier = new Carrier(token && (() => token.renew()));
     this.#nodes = findNodes(options);
   }
 
@@ -134,12 +141,23 @@ export class Transport {
    * Events until the caller stops reading. A stream that ends or breaks is resumed after its last event. `resumed`
    * gives the path for that if `request` starts a run.
    */
-  async *events(
+  events(request: Request, deadline: Deadline, after?: string, resumed?: () => string): AsyncGenerator<RunEvent> {
+    const flat = ({ name, id, data }: ServerEvent) => ({ ...(data as object), name, id }) as RunEvent;
+    return this.#stream(request, deadline, flat, after, resumed);
+  }
+
+  /** Like `events`, for an actor. */
+  listen(path: string, deadline: Deadline, after?: string): AsyncGenerator<ServerEvent> {
+    return this.#stream({ path, isListener: true }, deadline, (event) => event, after);
+  }
+
+  async *#stream<T>(
     request: Request,
     deadline: Deadline,
+    shape: (event: ServerEvent) => T,
     after?: string,
     resumed?: () => string,
-  ): AsyncGenerator<RunEvent> {
+  ): AsyncGenerator<T> {
     for (let failures = 1; ; failures++) {
       const [node, attempt] = [this.#preferred(), new Attempt()];
       const next: Request = after && resumed ? { path: resumed() } : request;
@@ -161,9 +179,10 @@ export class Transport {
           if (!value && failures > 2 && (await request.isExhausted?.())) return;
           if (!value) throw new Error("the event stream ended early");
           for (const event of parser.feed(value)) {
+            if (request.isListener && event.name === "error") await endListener(event.data as WireError, deadline);
             [after, failures, deadline.cause, deadline.wasRefused] = [event.id ?? after, 1, undefined, false];
             deadline.check();
-            yield event;
+            yield shape(event);
           }
         }
       } catch (error) {
@@ -193,7 +212,7 @@ export class Transport {
       throw new Setback(error, "unreachable", true);
     }
     const renewed = this.#token?.current();
-    const address = renewed ? { ...node, token: await deadline.within(renewed) } : node;
+    const address = renewed ? { ...node, token: await this.#awaitToken(renewed, request, deadline) } : node;
     const outgoing = outgoingOf(request);
     const headUnits = Object.values(request.headers ?? {}).join("").length + request.path.length;
     const response =
@@ -224,6 +243,15 @@ export class Transport {
     throw isBusy || isDown ? new Setback(fromWire(problem), "busy", problem.accepted === "no") : fromWire(problem);
   }
 
+  /** A listener outlasts a backend that is down. Only a `MeshError` of the function `token` itself ends it. */
+  #awaitToken(token: Promise<string>, { isListener }: Request, deadline: Deadline): Promise<string> {
+    if (!isListener || !this.#carrier.hasConnected) return deadline.within(token);
+    const failed = (error: MeshError) => {
+      throw error.cause instanceof MeshError && !isFromSdk(error.cause) ? error : new Setback(error, "busy", true);
+    };
+    return deadline.within(token.catch(failed));
+  }
+
   /** Moves on to the next node and waits before the next request, or throws if there must be none. */
   async #recover(node: NodeAddress | undefined, setback: Setback, failures: number, deadline: Deadline, once = false) {
     const { error, kind, wasRefused } = setback;
@@ -249,6 +277,12 @@ export class Transport {
     if (kind !== "silent" && rounds > 0)
       await deadline.sleep(Math.min(50 * 2 ** rounds, 2000) * (0.5 + Math.random() / 2));
   }
+}
+
+async function endListener(problem: WireError, deadline: Deadline): Promise<never> {
+  if (!PASSING_CODES.includes(problem.code)) throw fromWire(problem);
+  await deadline.sleep(RESUME_MS * (0.5 + Math.random()));
+  throw new Setback(fromWire(problem), "busy", true);
 }
 
 function outgoingOf({ method, path, body, headers, lateHeaders, actor, waits, once }: Request): Outgoing {
@@ -292,27 +326,6 @@ function problemIn(
   const problem = { code: "mesh_error", message: `${url} answered ${status}: ${text.slice(0, 200)}` };
   if (status !== 413) return problem;
   return { ...problem, hint: "a proxy limits the size of a request; in nginx, raise client_max_body_size" };
-}
-
-/** Reads a node's server-sent events from pieces that may end anywhere, also within a character. */
-class EventParser {
-  readonly #decoder = new TextDecoder();
-  #line = "";
-  #fields: Record<string, string> = {};
-
-  *feed(bytes: Uint8Array): Generator<RunEvent> {
-    const lines = this.#decoder.decode(bytes, { stream: true }).split("\n");
-    lines[0] = this.#line + lines[0];
-    this.#line = lines.pop() ?? "";
-    for (const line of lines) {
-      const colon = line.indexOf(":");
-      if (colon > 0) this.#fields[line.slice(0, colon)] = line.slice(colon + 1).trim();
-      if (colon >= 0) continue;
-      const { event, id, data } = this.#fields;
-      this.#fields = {};
-      if (data) yield { ...(decode(data) as object), name: event, id } as RunEvent;
-    }
-  }
 }
 
 /** Text as one segment of a path. `URL` would resolve the dots, and the request would go to another route. */

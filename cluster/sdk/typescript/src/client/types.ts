@@ -192,7 +192,7 @@ export interface SessionInfo {
   waiting: string[];
 }
 
-/** A token with which a web page takes part in one conversation. */
+/** A token with which a web page takes part in one conversation, or reaches some actors. */
 export interface BrowserToken {
   token: string;
   expires: string;

@@ -2,11 +2,12 @@
 
 import type { NodeAddress } from "../nodes.ts";
 import { Socket } from "../worker/socket.ts";
+import { BrowserWire } from "./browser-wire.ts";
 
 /** An open WebSocket. It does not keep a program running; the deadlines of its requests do. */
 export interface Wire {
   onMessage: (text: string) => void;
-  /** Counts arrivals, pings included. */
+  /** Counts arrivals, and pings if the platform shows them. */
   readonly heard: number;
   readonly closed: Promise<void>;
   send(text: string): void;
@@ -14,8 +15,10 @@ export interface Wire {
 }
 
 export interface Platform {
-  /** Rejects with a `MeshError`, whose details have the `status` of a refusal, or `is_silent`. */
-  open(node: NodeAddress, path: string): Promise<Wire>;
+  /** Its connections renew their tokens, and see no pings. */
+  readonly isBrowser?: boolean;
+  /** Rejects with a `MeshError`, whose details have the `status` of a refusal, `is_silent` or `is_unreachable`. */
+  open(node: NodeAddress, path: string, renew?: () => Promise<string>): Promise<Wire>;
   /** Calls `action` at the end of this turn of the event loop. */
   soon(action: () => void): void;
   /** Returns a function that stops it. */
@@ -32,6 +35,17 @@ const servers: Platform = {
   },
 };
 
+const browsers: Platform = {
+  isBrowser: true,
+  open: (node, path, renew) => BrowserWire.open(node, path, renew),
+  soon: (action) => queueMicrotask(action),
+  everySecond(action) {
+    const timer = setInterval(action, 1000);
+    return () => clearInterval(timer);
+  },
+};
+
+const IS_BROWSER = globalThis.navigator?.userAgent?.startsWith("Mozilla") === true && "WebSocket" in globalThis;
 const ORIGINAL_FETCH = globalThis.fetch;
 const DISPATCHER = Symbol.for("undici.globalDispatcher.1");
 // Edge runtimes imitate Node's modules, but cannot share a socket among their requests. In Deno and Bun, `fetch`
@@ -44,5 +58,9 @@ function hasOwnFetch(): boolean {
   return globalThis.fetch !== ORIGINAL_FETCH || (dispatcher !== undefined && dispatcher.constructor.name !== "Agent");
 }
 
-/** Only Node has one so far. */
-export const platform = (): Platform | undefined => (HAS_SOCKETS && !hasOwnFetch() ? servers : undefined);
+/** Undefined if requests to this node need HTTP. */
+export function platform({ token, namespace }: NodeAddress): Platform | undefined {
+  // A browser's first frame has a token, and no frame can name a namespace.
+  if (IS_BROWSER) return token && !namespace ? browsers : undefined;
+  return HAS_SOCKETS && !hasOwnFetch() ? servers : undefined;
+}

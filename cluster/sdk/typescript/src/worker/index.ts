@@ -1,15 +1,6 @@
 // What a process needs to define agents and actors, and to serve them.
 
-export { type Call, rawCall } from "../actors/call.ts";
-export { actor, type Method, method } from "../actors/define.ts";
-export type { ActorOptions, ActorRetry } from "../actors/definition.ts";
-export { remoteActor } from "../actors/interface.ts";
-export type { TimerOptions } from "../actors/limits.ts";
-export { type ListOptions, type Table, type TableType, table } from "../actors/table.ts";
-export type { TimerInfo } from "../actors/timers.ts";
-export type { ActorContext, Callbacks, Caller, SendOptions } from "../actors/turn.ts";
-export type { Actor } from "../actors/types.ts";
-export { type ErrorCode, MeshError } from "../errors.ts";
+export * from "../actors/index.ts";
 export { type Agent, agent } from "./agent.ts";
 export type { Message, ToolCall } from "./chat.ts";
 export type { ActorCallOptions, CallOptions, TraverseOptions } from "./children.ts";
