@@ -15,6 +15,7 @@ import yaml
 from fake_node_support import ThreadedFakeNode
 from sdk_support import sockets
 from support import MARK, PATIENCE, ROOT, Mesh, Spawned
+from typescript_support import NODE, needs_typescript
 
 # isort: split
 import meshnode
@@ -127,6 +128,10 @@ class ActorConformance(Suite):
 
     def test_python(self):
         self.conform("python", *PYTHON_WORKER)
+
+    @needs_typescript
+    def test_typescript(self):
+        self.conform("typescript", NODE, FOLDER / "probe.ts")
 
 
 class FakeActorConformance(Suite):

@@ -228,7 +228,8 @@ test("the listed timers have the turn's changes", async () => {
 
 test("a large field is reported once", async () => {
   const { act, logged } = activate();
-  for (const size of [200_000, 300_000, 400_000]) await act((ctx) => void Object.assign(ctx.state, { text: "x".repeat(size) }));
+  for (const size of [200_000, 300_000, 400_000])
+    await act((ctx) => void Object.assign(ctx.state, { text: "x".repeat(size) }));
   assert.equal(logged.length, 1);
   assert.match(logged[0] ?? "", /the field 'text' .* `tables`/);
 });
