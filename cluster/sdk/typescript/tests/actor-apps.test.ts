@@ -9,6 +9,13 @@ import { until } from "./helpers.ts";
 import { startProxy } from "./proxy.ts";
 
 const whose = agent({ name: "whose", run: (_, ctx) => [ctx.owner ?? null, ctx.user ?? null] });
+const refund = agent({
+  name: "refund",
+  async run(_, ctx) {
+    const answers = await Promise.all([ctx.ask("Approve?"), ctx.ask("Which order?", { endUser: true })]);
+    return answers.map(({ value }) => value).join(" ");
+  },
+});
 const room = actor({
   path: "/rooms/{tenant}/{name}",
   keptEvents: 3,
@@ -30,11 +37,12 @@ const room = actor({
     }),
     who: method({ browser: true, readonly: true, run: (_, { caller }) => [caller.user, caller.claims] }),
     ask: method({ run: (_, ctx) => ctx.start(whose, null, { user: "bob" }) }),
+    refund: method({ browser: true, run: (_, ctx) => ctx.start(refund, null) }),
     close: method({ run: (_, ctx) => ctx.destroy() }),
   },
 });
 
-const mesh = await startTestMesh({ agents: [room, whose] });
+const mesh = await startTestMesh({ agents: [room, whose, refund] });
 after(() => mesh.stop());
 const { url } = mesh.node;
 
@@ -69,6 +77,19 @@ test("a token reaches only its actors, and their methods for browsers", async ()
 test("a run of a turn has the user that the turn names, and its caller as the owner", async () => {
   const [owner, user] = await mesh.run<string[]>(await mesh.actor(room, "runs", "a").ask()).result();
   assert.deepEqual([owner?.startsWith("actor:") ?? false, user], [false, "bob"]);
+});
+
+test("a page streams its run, and is asked only its own questions", async () => {
+  const { token } = await mesh.createToken({ actors: [room.at("runs", "b")], user: "ann" });
+  const page = new Client({ url, token });
+  const [id, asked] = [await page.actor(room, "runs", "b").refund(), [] as string[]];
+  const chunks = Array.fromAsync(page.run(id).stream({ onQuestion: ({ prompt }) => `${asked.push(prompt)}` }));
+  const [question] = await until("only the approval is open", async () => {
+    const open = await mesh.run(id).questions();
+    return asked.length > 0 && open.length === 1 ? open : undefined;
+  });
+  await mesh.run(id).resume("approved", { question });
+  assert.deepEqual([await chunks, asked], [["approved 1"], ["Which order?"]]);
 });
 
 test("a listener gets the events after a reply, and is told of a gap", async () => {

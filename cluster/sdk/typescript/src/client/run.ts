@@ -18,7 +18,10 @@ export interface StreamOptions extends WaitOptions {
    * again from the start. Without it, that is an error with the code `chunk_sequence_error`.
    */
   onReset?: () => unknown;
-  /** Returns the answer to a question. Without it, the stream waits until someone else answers. */
+  /**
+   * Returns the answer to a question. Without it, the stream waits until someone else answers. With a browser's token,
+   * it gets only the questions for the end user.
+   */
   onQuestion?: (question: Question) => unknown;
 }
 
@@ -391,8 +394,7 @@ export async function* chunksOf(
     if (!end?.continued_as) {
       if (!end || hasYielded || end.output === null) return;
       // A function that only returns has its output as its one chunk.
-      const agent = await transport.json<AgentInfo>({ path: `/v1/agents/${segment(end.agent, "an agent")}` }, deadline);
-      if (agent.kind === "Function" && !agent.streaming) yield outcome(end);
+      if (await onlyReturns(transport, end.agent, deadline)) yield outcome(end);
       return;
     }
     const next = await transport.json<RunInfo>({ path: pathOf(end.continued_as) }, deadline).catch((error) => {
@@ -405,6 +407,15 @@ export async function* chunksOf(
   }
 }
 
+/** A token for actors cannot read a contract, and must not lose the output. */
+async function onlyReturns(transport: Transport, name: string, deadline: Deadline): Promise<boolean> {
+  const request = { path: `/v1/agents/${segment(name, "an agent")}` };
+  const agent = await transport.json<AgentInfo>(request, deadline).catch((error) => {
+    if (!transport.isEndUser || !["connection_denied", "not_found"].includes(error?.code)) throw error;
+  });
+  return !agent || (agent.kind === "Function" && !agent.streaming);
+}
+
 /** The stream also has the questions that are already answered, so the run says which are open. */
 async function answerAll(
   transport: Transport,
@@ -413,6 +424,7 @@ async function answerAll(
   deadline: Deadline,
 ) {
   for (const question of (await latest(transport, id, deadline)).questions) {
+    if (transport.isEndUser && !question.end_user) continue;
     const value = await deadline.within(answer(question));
     await resume(transport, id, value, { question }, deadline).catch((error) => {
       if (error?.code !== "conflict") throw error; // Otherwise someone else was faster.

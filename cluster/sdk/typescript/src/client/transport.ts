@@ -73,6 +73,8 @@ class Setback extends Error {
 /** Stays with a node until it fails. */
 export class Transport {
   readonly slots = new Slots();
+  /** Whether its latest request had a browser's token. */
+  isEndUser = false;
   readonly #carrier: Carrier;
   readonly #options: NodeOptions;
   readonly #token: RenewedToken | undefined;
@@ -213,6 +215,7 @@ export class Transport {
     }
     const renewed = this.#token?.current();
     const address = renewed ? { ...node, token: await this.#awaitToken(renewed, request, deadline) } : node;
+    this.isEndUser = address.token?.startsWith("mnb_") === true;
     const outgoing = outgoingOf(request);
     const headUnits = Object.values(request.headers ?? {}).join("").length + request.path.length;
     const response =
