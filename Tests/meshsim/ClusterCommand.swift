@@ -39,6 +39,9 @@ struct ClusterCommand: AsyncParsableCommand {
     @Flag(help: "Idempotency keys name slots, and late copies of their messages arrive.")
     var slots = false
 
+    @Flag(help: "With --methods: the actors write rows, and read them during their turns.")
+    var rows = false
+
     @Option(help: "Plant this bug, which an assertion or a check should find.")
     var flaw: PartitionFlawName?
 
@@ -121,6 +124,7 @@ struct ClusterCommand: AsyncParsableCommand {
         scenario.operations = self.operations
         scenario.hasMethods = self.methods
         scenario.hasSlots = self.slots
+        scenario.hasRows = self.rows
         scenario.faults = self.series.faults.faults
         scenario.kept = self.keep?.places
         scenario.partitionFlaw = self.flaw?.flaw
@@ -190,7 +194,7 @@ extension ClusterScenario {
         let milliseconds = self.duration / .milliseconds(1)
         let load =
             "--operations \(self.operations)" + (self.hasMethods ? " --methods" : "")
-            + (self.hasSlots ? " --slots" : "")
+            + (self.hasSlots ? " --slots" : "") + (self.hasRows ? " --rows" : "")
         let words = ["meshsim cluster", size, "--minutes \(milliseconds / 60_000) \(load)"]
         let kept = self.kept.map { "--keep \(PlaceList(places: $0))" }
         let workstations = self.workstations == 0 ? nil : "--workstations \(self.workstations)"

@@ -72,6 +72,7 @@ package struct ActorTypeView: Codable, Sendable {
     /// The given versions of the workers that are attached.
     package var versions: [String] = []
     package var methods: [JSONValue] = []
+    package var tables: [JSONValue]?
     package var state_schema: JSONValue?
     package var watchable = false
     package var timeout_ms: Int?

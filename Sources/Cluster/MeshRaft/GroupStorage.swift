@@ -68,6 +68,8 @@ public enum StateRead: Hashable, Sendable {
     /// Entries whose keys begin with `prefix`, in ascending order from `start` on: at most `limit`, and no further once they
     /// have `bytesMax` bytes together.
     case range(prefix: [UInt8], start: [UInt8], limit: Int, bytesMax: Int)
+    /// Like `range`, between two keys and in either direction.
+    case slice(KeyRange, limit: Int, bytesMax: Int)
 }
 
 public struct GroupAnswer: Sendable {

@@ -110,6 +110,11 @@ extension Database {
                         from: GroupKeys.state(group, generation, first),
                         prefix: GroupKeys.state(group, generation, prefix), limit: limit, bytesMax: bytesMax,
                         dropping: GroupKeys.stateHeaderBytes))
+            case .slice(let range, let limit, let bytesMax):
+                answers.append(
+                    try self.entries(
+                        of: .groupState, in: range.under(GroupKeys.state(group, generation, [])), at: snapshot,
+                        limit: limit, bytesMax: bytesMax, dropping: GroupKeys.stateHeaderBytes))
             }
         }
         return answers

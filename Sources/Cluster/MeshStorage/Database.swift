@@ -1,5 +1,6 @@
 internal import CRocksDB
 internal import MeshCore
+internal import MeshRaft
 
 /// The handles of the column families, valid while the database is open.
 ///
@@ -277,6 +278,28 @@ internal import MeshCore
             rocksdb_create_iterator_cf(self.handle, snapshot.reading, self.families[family]), of: family, in: self)
     }
 
+    /// RocksDB gets both bounds, so that it does not step over deleted keys beyond them.
+    func entries(
+        of family: Family, in range: KeyRange, at snapshot: borrowing DatabaseSnapshot, limit: Int, bytesMax: Int,
+        dropping: Int
+    ) throws(StorageError) -> [StorageEntry] {
+        guard !range.isEmpty else { return [] }
+        let options: OpaquePointer = unsafe rocksdb_readoptions_create()
+        defer { unsafe rocksdb_readoptions_destroy(options) }
+        unsafe rocksdb_readoptions_set_snapshot(options, snapshot.snapshot)
+        // RocksDB keeps pointers to the bounds, so the iterator lives only inside this closure.
+        return try unsafe (range.start + range.end).withCharacters { bounds in
+            unsafe rocksdb_readoptions_set_iterate_lower_bound(options, bounds.baseAddress, range.start.count)
+            unsafe rocksdb_readoptions_set_iterate_upper_bound(
+                options, bounds.baseAddress?.advanced(by: range.start.count), range.end.count)
+            return attempt { () throws(StorageError) in
+                try unsafe DatabaseIterator(
+                    rocksdb_create_iterator_cf(self.handle, options, self.families[family]), of: family, in: self
+                ).entries(isReversed: range.isReversed, limit: limit, bytesMax: bytesMax, dropping: dropping)
+            }
+        }.get()
+    }
+
     // MARK: Copies
 
     /// A copy of the table files in a directory that does not exist yet, on the same file system: they are linked.
@@ -323,7 +346,7 @@ internal import MeshCore
     /// A snapshot must be released before the database is closed.
     private let database: Database
     private let handle: OpaquePointer
-    private let snapshot: OpaquePointer
+    fileprivate let snapshot: OpaquePointer
     let reading: OpaquePointer
 
     init(_ database: Database, _ handle: OpaquePointer, fillsCache: Bool, isInMemory: Bool) {

@@ -1,7 +1,7 @@
 internal import CRocksDB
 internal import MeshCore
 
-/// A walk over one column family, in ascending order of keys, at one moment.
+/// A walk over one column family, in the order of keys, at one moment.
 @safe struct DatabaseIterator: ~Copyable {
     private let handle: OpaquePointer
     private let place: String
@@ -54,14 +54,30 @@ internal import MeshCore
     func entries(
         from start: [UInt8], prefix: [UInt8], limit: Int, bytesMax: Int, dropping: Int = 0
     ) throws(StorageError) -> [StorageEntry] {
+        self.seek(start)
+        return try self.walk(prefix: prefix, isReversed: false, limit: limit, bytesMax: bytesMax, dropping: dropping)
+    }
+
+    /// Entries between the iterator's bounds, from either end.
+    func entries(isReversed: Bool, limit: Int, bytesMax: Int, dropping: Int) throws(StorageError) -> [StorageEntry] {
+        if isReversed {
+            unsafe rocksdb_iter_seek_to_last(self.handle)
+        } else {
+            unsafe rocksdb_iter_seek_to_first(self.handle)
+        }
+        return try self.walk(prefix: [], isReversed: isReversed, limit: limit, bytesMax: bytesMax, dropping: dropping)
+    }
+
+    private func walk(
+        prefix: [UInt8], isReversed: Bool, limit: Int, bytesMax: Int, dropping: Int
+    ) throws(StorageError) -> [StorageEntry] {
         var entries: [StorageEntry] = []
         var bytes = 0
-        self.seek(start)
         while entries.count < limit, bytes < bytesMax, try self.isValid(), self.keyStarts(with: prefix) {
             let entry = StorageEntry(key: self.copyKey(dropping: dropping), value: self.copyValue())
             bytes += entry.key.count + entry.value.count
             entries.append(entry)
-            self.next()
+            if isReversed { unsafe rocksdb_iter_prev(self.handle) } else { self.next() }
         }
         return entries
     }

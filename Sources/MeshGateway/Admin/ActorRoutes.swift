@@ -62,6 +62,7 @@ package struct ActorRoutes: RouteGroup {
         view.pinned = spec.versions?.pinned
         view.versions = Set(workers.compactMap { $0.actorCode?[spec.name]?.version }).sorted()
         view.methods = (spec.contract?.methods ?? []).map { RawJSON(encoding: $0.shown).value }
+        view.tables = spec.contract?.tables?.map { RawJSON(encoding: $0).value }
         view.state_schema = spec.contract?.stateSchema
         view.watchable = spec.contract?.watchable == true
         view.timeout_ms = spec.contract?.timeout.map { Int($0.nanoseconds / 1_000_000) }

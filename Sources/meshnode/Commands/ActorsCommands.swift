@@ -77,7 +77,7 @@ struct ActorsTypesCommand: DataDirectoryCommand {
         try await self.printResponse(ActorTypesView.self, "/v1/actor-types") { view in
             var table = Table([
                 .flexible("NAME", min: 8), .flexible("PATH", min: 16), .left("VERSION"), .right("WORKERS"),
-                .right("WAITING"), .right("DEAD"), .flexible("METHODS", min: 12),
+                .right("WAITING"), .right("DEAD"), .flexible("METHODS", min: 12), .flexible("TABLES", min: 6),
             ])
             for type in view.types {
                 let methods = type.methods.compactMap { method in
@@ -88,6 +88,7 @@ struct ActorsTypesCommand: DataDirectoryCommand {
                     type.handler == "worker" ? String(type.workers) : type.handler, String(type.waiting),
                     String(type.dead_letters),
                     Human.text(methods.joined(separator: ", ")),
+                    Human.text((type.tables ?? []).compactMap { $0["name"]?.string }.joined(separator: ", ")),
                 ])
             }
             printLine(table.text(width: Terminal.width, color: Terminal.hasColor))

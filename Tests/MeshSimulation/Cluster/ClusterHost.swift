@@ -80,6 +80,7 @@ final class ClusterProcess: PausableProcess {
     var programs: [(key: Residences.Key, number: UInt64)] = []
     /// The turns that wait in a program behind the one that it runs.
     var turnsAhead: [Residences.Key: [TurnOrder]] = [:]
+    var readingTurns = ReadingTurns()
     var turns: SimulatedTurns
 
     init(on machine: ClusterHost, at place: Int, _ setup: NodeSetup, random: inout RandomSource) {

@@ -28,6 +28,8 @@ public struct ClusterScenario: Sendable {
     public var hasMethods = false
     /// Idempotency keys name slots, and late copies of their messages arrive.
     public var hasSlots = false
+    /// The actors with methods write rows, and read them during their turns.
+    public var hasRows = false
     /// The points that the fault `buggify` turns on; nil is half of them, by the seed. For tests only.
     public var points: [Buggify.Point]?
     /// A rule of consensus left out on purpose. For tests only; no command line reaches it.

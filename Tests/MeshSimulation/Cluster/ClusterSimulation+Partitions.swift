@@ -40,6 +40,8 @@ extension ClusterSimulation {
                 self.send([.release(id, path)], of: group, to: target.node, from: process)
             case .check(let id, let path, let order, let target):
                 self.send([.check(id, path, order: order)], of: group, to: target.node, from: process)
+            case .page(let id, let path, let page, let target):
+                self.send([.page(id, path, page)], of: group, to: target.node, from: process)
             case .place(let query):
                 let ledger = Ledger(query.path)
                 let placement = ledger?.placement ?? ChainActor(query.path)?.placement ?? ActorPlacement()

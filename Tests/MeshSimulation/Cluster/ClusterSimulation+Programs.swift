@@ -78,6 +78,7 @@ extension ClusterSimulation {
             case .turnAhead(let key, let order):
                 self.ledgers.count(.turnAhead)
                 process.turnsAhead[key, default: []].append(order)
+            case .page(let key, let page): self.take(page, key, process)
             case .end(let key):
                 process.turnsAhead[key] = nil
                 self.later([.ended], key, process)

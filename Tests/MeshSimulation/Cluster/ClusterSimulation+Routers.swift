@@ -99,6 +99,7 @@ extension ClusterSimulation {
             let later = DeliveryAnswer(destination: partition, stream: delivery.delivery.stream, verdict: .later)
             self.answer(later, to: route, process, from: host)
         case .drain, .drainIfIdle: self.drained(group, process)
+        case .read: break
         case .delivered, .turn, .renewed, .missing, .disowned, .hostGone, .placed, .kindsChanged, .resume, .restart,
             .watch, .evict, .waiting, .unserved, .workersChanged:
             break

@@ -59,6 +59,18 @@ struct KeyValueStore: DiskMachine {
                 return true
             }
             return entries
+        case .slice(let range, let limit, let bytesMax):
+            var entries: [StorageEntry] = []
+            self.pages.scan(from: range.start) { key, value in
+                guard key.lexicographicallyPrecedes(range.end) else { return false }
+                entries.append(StorageEntry(key: Array(key), value: Array(value)))
+                return true
+            }
+            var bytes = 0
+            return (range.isReversed ? entries.reversed() : entries).prefix(limit).filter { entry in
+                defer { bytes += entry.key.count + entry.value.count }
+                return bytes < bytesMax
+            }
         }
     }
 

@@ -2186,6 +2186,8 @@ paths:
                          methods: {type: array, items: {type: object, required: [name], properties:
                            {name: {type: string}, description: {type: string}, readonly: {type: boolean},
                             input_schema: {}, output_schema: {}}}},
+                         tables: {type: array, items: {type: object, required: [name, key], properties:
+                           {name: {type: string}, key: {type: [string, array]}, schema: {}}}},
                          state_schema: {type: object}, watchable: {type: boolean}, timeout_ms: {type: integer},
                          workers: {type: integer}, waiting: {type: integer}, dead_letters: {type: integer}}
                   missing: {$ref: '#/components/schemas/Names'}
@@ -4162,6 +4164,7 @@ components:
          inactive: {$ref: '#/components/schemas/Names'}, draining: {type: boolean}, frozen: {type: boolean}, ordered: {type: boolean},
          retired: {type: boolean}, replica: {type: string},
          actor_code: {type: object, additionalProperties: {type: object, properties: {path: {type: string}, version: {type: string},
+           tables: {type: object, additionalProperties: {$ref: '#/components/schemas/Names'}},
            methods: {$ref: '#/components/schemas/Names'}, timeout_ms: {type: integer}, retries: {type: boolean}}}},
          diagnostics: {type: boolean}, features: {$ref: '#/components/schemas/Names'},
          versions: {type: object, additionalProperties: {type: object, properties: {version: {type: string}, source: {type: string}}}}}

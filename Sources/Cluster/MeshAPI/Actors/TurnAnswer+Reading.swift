@@ -46,6 +46,10 @@ extension TurnAnswer.Timer {
             }
             self.init(timer, rhythm, body)
             self.replaces = try fields.flag("replace", default: true)
+            if let zone = try fields.string("timezone", bytesMax: 64) {
+                guard case .cron = rhythm else { throw JSONFields.Mistake("\(name) has a 'timezone', but no cron") }
+                self.zone = zone == "UTC" ? nil : zone
+            }
         }
         try fields.end()
     }

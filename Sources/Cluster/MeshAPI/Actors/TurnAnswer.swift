@@ -56,6 +56,9 @@ public struct TurnAnswer: Hashable, Sendable {
         public var body: [UInt8]
         /// If false, a timer of this name that is set stays as it is.
         public var replaces = true
+        /// The IANA zone of a cron timer, or nil for UTC. The host adds the offsets.
+        public var zone: String?
+        public var offsets = ZoneOffsets.utc
 
         public init(_ name: String, _ rhythm: Rhythm, _ body: [UInt8] = []) {
             self.name = name
@@ -136,11 +139,14 @@ extension TurnAnswer.Timer {
         case .never: return .cancel(name: self.name)
         case .once(let when): return self.setting(due: when.wall(at: wall), schedule: "")
         case .every(let interval): schedule = .every(milliseconds: interval, anchor: added(wall, interval))
-        case .cron(let cron): schedule = .cron(cron, .utc)
+        case .cron(let cron): schedule = .cron(cron, self.offsets)
         }
         // None comes for a date that no year has, which is not a schedule.
         guard let due = schedule.next(after: wall) else { return .cancel(name: self.name) }
-        return self.setting(due: due, schedule: schedule.text)
+        guard let zone = self.zone, case .cron(let cron) = self.rhythm else {
+            return self.setting(due: due, schedule: schedule.text)
+        }
+        return self.setting(due: due, schedule: ZonedCron(cron, zone: zone, offset: self.offsets.offset(at: wall)).text)
     }
 
     private func setting(due: UInt64, schedule: String) -> TimerChange {

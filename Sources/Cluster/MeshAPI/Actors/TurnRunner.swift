@@ -29,6 +29,8 @@ public protocol TurnRunner: Sendable {
 public enum TurnCommand: Sendable {
     /// Without a state, the turn builds on the one before it, which may still be running.
     case run(TurnOrder, ActorState?)
+    /// Answers a `TurnHost.read`.
+    case page(TurnRead.Page)
     /// Drops the turns that have not finished. The runner answers with `ended`.
     case end
 }
@@ -41,6 +43,8 @@ public protocol TurnHost: Sendable {
         _ order: TurnOrder, _ outcome: Result<TurnAnswer, TurnFailure>, state: inout ActorState, after time: Duration)
     /// The oldest turn waits for room in its worker. Nil says that the wait is over.
     func waits(because reason: String?)
+    /// For the oldest turn. The host answers with `page`, or with `end` if the turn is discarded.
+    func read(_ read: TurnRead)
     /// The runner begins no further turn.
     func gone()
     /// The last call. It has an error if the runner could not start.

@@ -12,6 +12,7 @@ public enum HostFrame: Hashable, Sendable {
     /// `keys`: with how many keys of state that were sent ahead; nil if the host has the state.
     case run(TurnOrder, keys: Int?)
     case check(ActivationID, ActorPath, order: UInt64)
+    case page(ActivationID, ActorPath, TurnRead.Page)
     case release(ActivationID, ActorPath)
 
     // To a leader.
@@ -20,6 +21,8 @@ public enum HostFrame: Hashable, Sendable {
     case placed(ActivationID, ActorPath, PartitionRequest.Placed)
     case report(TurnReport)
     case renewed(ActivationID)
+    /// The host sends it again with each `check`, until it has the `page`. A node of 0.7.0 cannot read either.
+    case read(ActivationID, order: UInt64, TurnRead)
     /// See `PartitionRequest.waiting`. A node of 0.7.0 cannot read it.
     case waiting(ActivationID, reason: String)
     case missing(ActivationID, order: UInt64)
@@ -52,42 +55,6 @@ public enum HostFrame: Hashable, Sendable {
     }
 }
 
-extension TurnResult {
-    /// Less than a frame, for what stands beside the bytes.
-    private static let frameBytesMax = PeerFrame.bytesMax - (256 << 10)
-    /// With so few paths, names and references those have room beside the bytes, however long they are.
-    private static let fewLetters = 128
-
-    /// Why a leader could not be told of it: the reply, the changes and what is sent are more than a frame takes. The leader
-    /// would refuse it, too, for all but its size.
-    public var excess: MeshError? {
-        guard !self.fitsInFrame else { return nil }
-        return MeshError(
-            .handlerFailed,
-            "a turn replied, changed and sent more than one node can tell another at once, or one body of more than "
-                + "\(Message.bodyBytesMax) bytes",
-            hint: "reply less, or change less in one turn", accepted: .yes)
-    }
-
-    private var fitsInFrame: Bool {
-        guard self.reply.count <= Message.bodyBytesMax, self.changes.count <= Turn.changesMax,
-            self.letters.count <= Turn.outboxMax, self.timers.count <= Turn.timersMax,
-            self.events.count <= Turn.eventsMax, self.timers.allSatisfy(\.isValid),
-            self.letters.allSatisfy({ $0.envelope.message.body.count <= Message.bodyBytesMax })
-        else { return false }
-        var bytes = self.reply.count
-        for change in self.changes { bytes += change.key.count + (change.value?.count ?? 0) }
-        for letter in self.letters { bytes += letter.envelope.byteCount }
-        for timer in self.timers { bytes += timer.bodyByteCount }
-        for event in self.events { bytes += event.count }
-        guard bytes <= Self.frameBytesMax else { return false }
-        guard self.letters.count + self.timers.count + self.changes.count > Self.fewLetters else { return true }
-        let report = TurnReport(ActivationID(term: 0, number: 0), number: 0, .finished(self))
-        return HostFrame.report(report).encoded(of: Partition(index: 0)).count <= PeerFrame.bytesMax
-            - PeerFrame.headerBytes
-    }
-}
-
 // The partition, the kind, and what belongs to it.
 extension HostFrame {
     public func encoded(of partition: Partition) -> [UInt8] {
@@ -105,11 +72,7 @@ extension HostFrame {
             writer.write(2 as UInt8)
             writer.write(id)
             writer.write(path)
-            writer.write(UInt16(entries.count))
-            for entry in entries {
-                writer.write(bytes: entry.key)
-                writer.write(bytes: entry.value)
-            }
+            writer.write(entries: entries)
         case .run(let order, let keys):
             writer.bytes.reserveCapacity(order.envelope.message.byteCount + 256)
             writer.write(3 as UInt8)
@@ -139,6 +102,16 @@ extension HostFrame {
         case .renewed(let id):
             writer.write(9 as UInt8)
             writer.write(id)
+        case .read(let id, let order, let read):
+            writer.write(13 as UInt8)
+            writer.write(id)
+            writer.write(order)
+            writer.write(read)
+        case .page(let id, let path, let page):
+            writer.write(14 as UInt8)
+            writer.write(id)
+            writer.write(path)
+            writer.write(page)
         case .missing(let id, let order):
             writer.write(10 as UInt8)
             writer.write(id)
@@ -241,13 +214,7 @@ extension WireReader {
             return .place(PlacementQuery(id: id, path: path, holder: holder, revision: revision))
         case 2:
             let (id, path) = (try self.activationID(), try self.actorPath())
-            var entries: [StorageEntry] = []
-            for _ in 0..<(try self.count(limit: HostFrame.stateKeysMax)) {
-                entries.append(
-                    StorageEntry(
-                        key: try self.bytes(limit: StateChange.keyBytesMax),
-                        value: try self.bytes(limit: StateChange.valueBytesMax)))
-            }
+            let entries = try self.entries(countMax: HostFrame.stateKeysMax, valueBytesMax: StateChange.valueBytesMax)
             return .state(id, path, entries)
         case 3:
             let order = try self.turnOrder()
@@ -265,6 +232,8 @@ extension WireReader {
             return .placed(id, path, try self.placed())
         case 8: return .report(try self.turnReport())
         case 9: return .renewed(try self.activationID())
+        case 13: return .read(try self.activationID(), order: try self.read(), try self.turnRead())
+        case 14: return .page(try self.activationID(), try self.actorPath(), try self.page())
         case 10: return .missing(try self.activationID(), order: try self.read())
         case 11: return .disowned(try self.activationID())
         case 12: return .waiting(try self.activationID(), reason: try self.text(limit: HostFrame.reasonBytesMax))

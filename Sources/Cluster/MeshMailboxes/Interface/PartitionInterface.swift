@@ -10,6 +10,8 @@ public enum PartitionRequest: Sendable {
     case turn(TurnReport)
     /// It works on a long turn, and lives.
     case renewed(ActivationID)
+    /// Its turn waits for `PartitionOutput.page`.
+    indirect case read(ActivationID, order: UInt64, TurnRead)
     /// Its turn waits for room in a worker. An empty reason says that the wait is over.
     indirect case waiting(ActivationID, reason: String)
     /// It has the activation and never got this order: it was lost on the way.
@@ -61,6 +63,7 @@ public enum PartitionOutput: Sendable {
     case run(TurnOrder, on: Host)
     /// How is this order getting on? Asked of other nodes only: between two nodes orders and reports get lost.
     indirect case check(ActivationID, ActorPath, order: UInt64, on: Host)
+    indirect case page(ActivationID, ActorPath, TurnRead.Page, on: Host)
     /// The activation is over; what it still does comes to nothing.
     case release(ActivationID, ActorPath, on: Host)
     indirect case place(PlacementQuery)

@@ -147,6 +147,7 @@ extension PartitionLead {
                 self.slots[path]?.activation?.standing = .granted(applied.token)
                 self.slots[path]?.applied = pending.turn.number
                 self.serveReads(of: path, into: &effects)
+                if let slot { self.startReads(of: path, slot, over: state, into: &effects) }
                 if let activation = self.slots[path]?.activation, activation.isEnding,
                     activation.turns == pending.turn.number
                 {

@@ -28,6 +28,7 @@ extension PartitionLead {
         of path: ActorPath, _ slot: LeadSlot, over state: PartitionState, in context: LeadContext,
         into effects: inout Effects
     ) {
+        defer { self.startReads(of: path, slot, over: state, into: &effects) }
         while let running = slot.running.first, let end = running.end, !running.isStoring,
             let kind = slot.activation?.kind
         {

@@ -209,6 +209,8 @@ extension PartitionLead {
                     DeliveryAnswer(destination: self.partition, stream: delivery.delivery.stream, verdict: .later),
                     to: route))
         case .drain, .drainIfIdle: effects.put(.drained)
+        // The host sends it again to the leader that takes the turn over.
+        case .read: break
         case .turn, .renewed, .missing, .disowned, .hostGone, .placed, .kindsChanged, .delivered, .resume, .restart,
             .watch, .evict, .waiting, .unserved, .workersChanged:
             break

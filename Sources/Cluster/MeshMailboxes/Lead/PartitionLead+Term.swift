@@ -135,6 +135,7 @@ extension PartitionLead {
         case .timers:
             self.stepTimers(.read(answers.first ?? []), at: context.now, into: &effects)
         case .armed(let path): self.lookedUpTimers(of: path, number, answers, over: state, in: context, into: &effects)
+        case .turnRead(let read): self.wasRead(read, answers, over: state, into: &effects)
         case .keys(let refused):
             self.callers.lookedUp(refused, answers, over: state, beside: self.intake, into: &effects)
             self.lookUpRefused(into: &effects)

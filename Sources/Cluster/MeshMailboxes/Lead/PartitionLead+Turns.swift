@@ -12,7 +12,8 @@ extension PartitionLead {
         case .finished(let result):
             if let error = self.complaint(about: result, from: running.source, of: path, over: state) {
                 self.failed(
-                    .invalidResult, error, running.source, at: path, over: state, in: context, into: &effects)
+                    FailureType(ofComplaint: error), error, running.source, at: path, over: state, in: context,
+                    into: &effects)
                 // The host has already changed what it keeps of the actor.
                 self.endAfterTurns(of: path, into: &effects)
             } else {
@@ -58,43 +59,14 @@ extension PartitionLead {
     func complaint(
         about result: TurnResult, from source: TurnSource, of path: ActorPath, over state: PartitionState
     ) -> MeshError? {
-        func complaint(_ what: String) -> MeshError {
-            MeshError(.handlerFailed, "a turn of \(path) \(what)", accepted: .yes)
-        }
-        if result.reply.count > Message.bodyBytesMax {
-            return complaint("replied \(result.reply.count) bytes, more than \(Message.bodyBytesMax)")
-        }
-        if result.changes.count > Turn.changesMax || result.keys > self.limits.stateKeysMax {
-            return complaint("keeps more than \(self.limits.stateKeysMax) keys of state")
-        }
-        for change in result.changes {
-            if change.key.count > StateChange.keyBytesMax || change.value?.count ?? 0 > StateChange.valueBytesMax {
-                let name = clipped(String(decoding: change.key, as: UTF8.self), toBytes: 64)
-                let isNameLong = change.key.count > StateChange.keyBytesMax
-                var error = complaint(
-                    isNameLong
-                        ? "set a key '\(name)' whose name has \(change.key.count) bytes, and the limit is \(StateChange.keyBytesMax)"
-                        : "set a key '\(name)' of its state to \(change.value?.count ?? 0) bytes, and the limit is \(StateChange.valueBytesMax)"
-                )
-                error.hint =
-                    isNameLong
-                    ? "shorten the name" : "keep less in it, spread it over several actors, or store it as an artifact"
-                return error
-            }
-        }
-        // One more may be the reply.
-        if result.letters.count >= Turn.outboxMax { return complaint("sent \(result.letters.count) messages") }
-        if result.timers.count > Turn.timersMax { return complaint("changed \(result.timers.count) timers") }
-        if let what = self.complaint(aboutWaits: result, of: path, over: state) { return complaint(what) }
-        if let what = self.complaint(aboutOwn: result, from: source, of: path, over: state) { return complaint(what) }
-        if result.events.count > Turn.eventsMax { return complaint("told \(result.events.count) events") }
-        // The reply to an actor is one of its messages.
-        let callback = source.envelope.callbacks?.onReply?.count ?? 0
-        let reply = source.envelope.replyTo == nil ? 0 : result.reply.count + callback
-        let bytes = reply + result.bodyByteCount
-        if bytes > self.limits.turnBytesMax { return complaint("changed and sent \(bytes) bytes") }
-        let names = result.nameByteCount(at: path)
-        return names > self.limits.turnNameBytesMax ? complaint("named keys and paths of \(names) bytes") : nil
+        let error = result.complaint(
+            at: path, for: source.envelope, isRead: source.isRead, limits: self.limits,
+            isGateOpen: self.kinds.supportsCurrentFormats)
+        if let error { return error }
+        let what =
+            self.complaint(aboutTimerCount: result, of: path, over: state)
+            ?? self.complaint(aboutOwn: result, from: source, of: path, over: state)
+        return what.map { MeshError(turnOf: path, $0) }
     }
 
     /// About what it sends to itself: nobody else can pause, so its mailbox would grow without end. Clients alone do not bring a
@@ -107,15 +79,6 @@ extension PartitionLead {
         guard sent > gone, state.totals.waiting > self.limits.messagesMax else { return nil }
         return
             "sent itself \(sent) messages, and \(state.totals.waiting) wait in \(self.partition), more than it takes"
-    }
-
-    /// About what is to wait for its time.
-    private func complaint(aboutWaits result: TurnResult, of path: ActorPath, over state: PartitionState) -> String? {
-        for timer in result.timers where !timer.isValid {
-            return "set a timer whose name has more than \(TimerID.nameBytesMax) bytes, or its schedule more than "
-                + "\(TimerChange.scheduleBytesMax)"
-        }
-        return self.complaint(aboutTimerCount: result, of: path, over: state)
     }
 
     /// The outcome of a turn, on its way to the log. A turn that only read has nothing to log: its reply waits until what
@@ -237,24 +200,6 @@ extension Envelope {
     func recorded(_ outcome: Outcome) -> Outcome? {
         let isAsked = self.kind == .ask && self.replyTo == nil
         return isAsked || self.message.idempotency != nil ? outcome.kept : nil
-    }
-}
-
-extension TurnResult {
-    /// The size of the values, messages, timers and events, without the reply.
-    fileprivate var bodyByteCount: Int {
-        self.changes.reduce(0) { $0 + ($1.value?.count ?? 0) }
-            + self.letters.reduce(0) { $0 + $1.envelope.byteCount }
-            + self.timers.reduce(0) { $0 + $1.bodyByteCount } + self.events.reduce(0) { $0 + $1.count }
-    }
-
-    /// The size of its keys, paths and headers in a log entry.
-    fileprivate func nameByteCount(at path: ActorPath) -> Int {
-        let letter = 128 + 2 * path.description.utf8.count
-        return self.changes.reduce(0) { $0 + $1.key.count + 16 }
-            + self.letters.reduce(0) { $0 + letter + $1.path.description.utf8.count + $1.envelope.reference.utf8.count }
-            + self.letters.reduce(0) { $0 + $1.envelope.trace.utf8.count }
-            + self.timers.count * 512
     }
 }
 

@@ -121,6 +121,7 @@ public struct PartitionLead: GroupLead {
         case .openSession(let requester): self.gather(.session(requester), for: requester, into: &effects)
         case .turn(let report): self.reported(report, over: state, in: context, into: &effects)
         case .renewed(let id): self.hosts.step(.renewed, of: id, at: context.now)
+        case .read(let id, let order, let read): self.hold(read, of: id, order: order, over: state, into: &effects)
         case .waiting(let id, let reason): self.waiting(id, because: reason, at: context.now)
         case .unserved(let id): self.unserved(id, over: state, in: context)
         case .workersChanged: self.workersChanged()
@@ -150,6 +151,7 @@ public struct PartitionLead: GroupLead {
     public static func mayRefuse(_ request: PartitionRequest) -> Bool {
         switch request {
         case .message, .refused, .openSession, .deadLetters, .erase, .repair, .delivery: true
+        case .read: false
         case .turn, .renewed, .missing, .disowned, .hostGone, .placed, .kindsChanged, .delivered, .drain, .drainIfIdle,
             .resume, .restart, .watch, .evict, .waiting, .unserved, .workersChanged:
             false

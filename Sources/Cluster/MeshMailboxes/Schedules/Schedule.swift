@@ -47,6 +47,9 @@ extension Schedule {
 
     /// Whether two texts repeat in the same way, whenever they began.
     static func haveSamePeriod(_ left: String, _ right: String) -> Bool {
+        if let left = ZonedCron(left), let right = ZonedCron(right) {
+            return left.cron == right.cron && left.zone == right.zone
+        }
         guard left.hasPrefix(Self.every) else { return !left.isEmpty && left == right }
         return left.split(separator: " ").prefix(2) == right.split(separator: " ").prefix(2)
     }

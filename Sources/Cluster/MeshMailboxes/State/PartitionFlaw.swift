@@ -51,6 +51,8 @@ public enum PartitionFlaw: String, Sendable, CaseIterable {
     case repetitionExpiresWithFirst
     /// A read-only method does not wait for the messages in the mailbox.
     case readOvertakesSends
+    /// A turn's read of rows does not wait until the turns before it are applied.
+    case rowsReadEarly
     /// A send is stored before the earlier calls that the log does not have yet.
     case sendOvertakesCalls
     /// The turns that were ordered behind a fault are committed.

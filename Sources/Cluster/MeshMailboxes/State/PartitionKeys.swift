@@ -164,11 +164,7 @@ extension PartitionKeys {
 
     /// Decodes the timer id from a key under `timers(of:)`.
     public static func timer(of key: [UInt8], path: ActorPath) throws(WireError) -> TimerID {
-        let bytes = self.stateKey(of: key, path: path)
-        var reader = WireReader(bytes.raw)
-        let timer = try reader.timerID()
-        try reader.end()
-        return timer
+        try TimerID(decoding: self.stateKey(of: key, path: path))
     }
 
     /// Decodes the due time, actor path and timer id from a key under `dues`.

@@ -80,11 +80,7 @@ struct ActorRecords {
                 if case .named(let name) = try PartitionKeys.timer(of: entry.key, path: self.path) {
                     members["name"] = .string(name)
                 }
-                switch Schedule(timer.schedule) {
-                case .every(let interval, _)?: members["every_ms"] = .integer(Int(clamping: interval))
-                case .cron?: members["cron"] = .string(timer.schedule)
-                case .once?, nil: break
-                }
+                for (name, value) in timer.repetition { members[name] = value }
                 return Self.object(members, "body", holding: body)
             }
         default: return Self.message(try Envelope(decoding: entry.value), members)

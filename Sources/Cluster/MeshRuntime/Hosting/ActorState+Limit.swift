@@ -14,9 +14,11 @@ extension ActorState {
         let perKey = path.description.utf8.count + Self.bytesPerKey
         let size = self.byteCount + self.count * perKey
         guard size >= Self.bytesMax, size > self.settled.byteCount + self.settled.count * perKey else { return nil }
+        let largest = self.keys(prefix: "").max { self[$0]?.count ?? 0 < self[$1]?.count ?? 0 } ?? ""
         return MeshError(
-            .handlerFailed,
-            "a turn of \(path) grew its state to \(size) bytes, and the limit is \(Self.bytesMax)",
-            hint: "remove old values, or spread the state over several actors", accepted: .yes)
+            turnOf: path,
+            "grew its state to \(size) bytes, and the limit is \(Self.bytesMax); the largest field is "
+                + "'\(clipped(largest, toBytes: 64))'",
+            hint: "remove old values, move them into a table, or spread the state over several actors")
     }
 }

@@ -109,15 +109,18 @@ extension HostedTurns {
     ) -> Residences.TurnEnd {
         self.metrics.turn.recordNanoseconds(time.nanoseconds)
         do throws(TurnFailure) {
-            let answer = try outcome.get()
+            var answer = try outcome.get()
+            try answer.resolveZones(by: self.kinds.installed, at: self.clock().wall)
             let growth = changed.excess(at: order.path)
             let changes = changed.takeChanges()
             var random = SystemRandomNumberGenerator()
             let result = answer.result(
                 changes, keys: changed.count, at: self.clock().wall, trace: order.envelope.trace, using: &random)
-            // Its leader would never hear of it, and have it run again.
-            if let excess = result.excess ?? growth {
-                return .report(.failed(.invalidResult, excess))
+            let complaint = result.complaint(
+                at: order.path, for: order.envelope, isRead: order.isRead, limits: LeadLimits(),
+                isGateOpen: self.kinds.supportsCurrentFormats)
+            if let error = complaint ?? result.excess(at: order.path) ?? growth {
+                return .report(.failed(FailureType(ofComplaint: error), error))
             }
             return .report(.finished(result))
         } catch {

@@ -23,6 +23,8 @@ extension HostedTurns {
 
         func waits(because reason: String?) { self.hosted.step(.waits(reason: reason ?? ""), of: self.key) }
 
+        func read(_ read: TurnRead) { self.hosted.step(.read(read), of: self.key) }
+
         func gone() { self.hosted.step(.gone, of: self.key) }
 
         func ended(_ error: HandlerStartError?) { self.hosted.ended(self.key, error) }

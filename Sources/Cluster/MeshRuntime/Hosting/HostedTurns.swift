@@ -106,6 +106,7 @@ final class HostedTurns: Sendable {
             case .turn(let key, let order, let values):
                 Self.command(.run(order, order.state == nil ? nil : values), key, &state)
             case .turnAhead(let key, let order): Self.command(.run(order, nil), key, &state)
+            case .page(let key, let page): Self.command(.page(page), key, &state)
             case .end(let key): Self.command(.end, key, &state)
             case .tell(let frame, let group, let lead): .tell(frame, group, to: lead)
             }

@@ -80,6 +80,7 @@ final class Hosting: Sendable {
         case .residence(let input, let path): self.hosted.step(input, of: Residences.Key(group: group, path: path))
         case .placer(let input): self.step(input)
         case .lead(.turn(let report)): self.submit(.turn(report), partition, .reader)
+        case .lead(.read(let id, let order, let read)): self.submit(.read(id, order: order, read), partition, .reader)
         case .lead(let request): self.submit(request, partition, .other)
         }
     }

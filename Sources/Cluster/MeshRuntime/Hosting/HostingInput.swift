@@ -20,6 +20,8 @@ public enum HostingInput: Sendable {
         case .run(let order, let keys): self = .residence(.run(order, keys: keys, from: node), order.path)
         case .check(let id, let path, let order): self = .residence(.check(id, order: order, from: node), path)
         case .release(let id, let path): self = .residence(.release(id), path)
+        case .page(let id, let path, let page): self = .residence(.page(id, page), path)
+        case .read(let id, let order, let read): self = .lead(.read(id, order: order, read))
         case .starting(let id, let path): self = .placer(.starting(id, .init(group: group, path: path), from: node))
         case .placed(let id, let path, let placed):
             self = .placer(.placed(id, placed, .init(group: group, path: path), from: node))

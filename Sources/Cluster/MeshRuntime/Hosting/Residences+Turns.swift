@@ -61,6 +61,7 @@ extension Residences {
         }
         guard residence.phase == .idle else {
             self.residences[key]?.next = order
+            if residence.reads != nil { self.discardTurn(of: key, into: &effects) }
             return
         }
         self.begin(order, key, into: &effects)
@@ -85,6 +86,7 @@ extension Residences {
             self.residences[key]?.stateOf = order.activation
             self.residences[key]?.next = nil
             effects.append(.tell(.renewed(order.activation), key.group, to: residence.lead))
+            self.repeatReads(of: key, into: &effects)
             return true
         }
         if var (last, report) = residence.reported, residence.phase == .idle,
@@ -121,6 +123,7 @@ extension Residences {
         guard let residence = self.residences[key], residence.isUp,
             residence.placedFor == id
         else { return tell(.disowned(id)) }
+        self.repeatReads(of: key, into: &effects)
         if let (order, report) = residence.reported, order.activation == id, order.number == number {
             return tell(.report(report))
         }
@@ -146,6 +149,7 @@ extension Residences {
         let dropped = isCutShort ? exchange(&residence.ahead, with: []).first : nil
         // An empty array keeps its capacity.
         if residence.ahead.isEmpty { residence.ahead = [] }
+        residence.reads = nil
         residence.idleSince = now
         if residence.phase == .running, residence.order == nil { residence.phase = .idle }
         residence.state = state
@@ -191,7 +195,8 @@ extension Residences.TurnEnd {
     var isLast: Bool {
         switch self {
         // After an invalid result, the handler believes that a turn has committed which has not.
-        case .report(.failed(let failure, _)): [.crashed, .timeout, .hostLost, .invalidResult].contains(failure)
+        case .report(.failed(let failure, let error)):
+            [.crashed, .timeout, .hostLost, .invalidResult].contains(failure) || error == .awaitsUpgrade
         case .report(.brokenOff): true
         case .report: false
         case .gone: true

@@ -28,6 +28,7 @@ public struct Residences: Sendable {
         case state(ActivationID, [StorageEntry])
         case run(TurnOrder, keys: Int?, from: NodeID)
         case check(ActivationID, order: UInt64, from: NodeID)
+        case page(ActivationID, TurnRead.Page)
         case release(ActivationID)
         case started
         /// It could not be started, or ended before anything was asked of it.
@@ -38,6 +39,8 @@ public struct Residences: Sendable {
         case finished(TurnEnd, ActorState)
         /// Its turn waits for room in a worker. An empty reason says that the wait is over.
         case waits(reason: String)
+        /// Its turn waits for `Effect.page`.
+        case read(TurnRead)
         /// It ended between two turns.
         case gone
         /// The program is taken down. Whoever asked meanwhile gets another.
@@ -58,6 +61,7 @@ public struct Residences: Sendable {
         /// A turn behind those that the program has not finished, on the state that they leave. The driver reports the
         /// turns in order, and drops those behind one whose end does not `letsLaterTurnsRun`.
         case turnAhead(Key, TurnOrder)
+        case page(Key, TurnRead.Page)
         /// Take the program down.
         case end(Key)
         case tell(HostFrame, GroupID, to: NodeID)
@@ -115,6 +119,8 @@ public struct Residences: Sendable {
         @Indirect var next: TurnOrder?
         /// The last order, without its message's body, and its report, which may be lost in transit and asked for again.
         @Indirect var reported: (order: TurnOrder, report: TurnReport)?
+        /// The unanswered reads of `order`, and since when none was answered.
+        @Indirect var reads: (open: [TurnRead], since: Instant)?
         var idleSince: Instant
         /// The program has ended, though its turn has not.
         var isGone = false
@@ -177,6 +183,8 @@ public struct Residences: Sendable {
         case .state(let id, let entries): self.arrived(entries, of: id, key)
         case .run(let order, let keys, let lead): self.run(order, keys, key, from: lead, at: now, into: &effects)
         case .check(let id, let number, let lead): self.check(id, number, key, from: lead, into: &effects)
+        case .read(let read): self.read(read, key, at: now, into: &effects)
+        case .page(let id, let page): self.answered(page, of: id, key, at: now, into: &effects)
         case .release(let id):
             guard self.residences[key]?.activation == id else { return }
             self.end(key, into: &effects)
@@ -469,12 +477,14 @@ public struct Residences: Sendable {
     }
 
     private static func due(_ residence: Residence) -> Instant? {
+        if residence.phase == .running { return residence.reads.map { $0.since + Self.readWaitMax } }
         guard residence.phase == .idle else { return nil }
         return residence.idleSince + (residence.activation == nil ? Self.unusedAfter : residence.forgottenAfter)
     }
 
     private mutating func wake(_ key: Key, at now: Instant, into effects: inout [Effect]) {
         guard let due = self.due(key), due <= now else { return }
+        guard self.residences[key]?.phase == .idle else { return self.discardTurn(of: key, into: &effects) }
         self.end(key, into: &effects)
     }
 

@@ -112,7 +112,7 @@ public final class PartitionNode: Sendable {
             local: configuration.local, hosted: hosted, kinds: kinds, network: network, clock: configuration.clock,
             submit: { _ = surroundings.submit($0, to: $1, from: $2) }, submitToAll: { surroundings.submitToAll($0) })
         let hub = LateHeartbeats()
-        let lanes = Self.lanes(configuration, storage, network, kinds, surroundings, hub)
+        let lanes = Self.lanes(configuration, storage, network, kinds, surroundings, hub, logger)
         let (chosen, choose) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingOldest(1))
         self.chosen = chosen
         self.meta = MetaService(
@@ -155,7 +155,7 @@ public final class PartitionNode: Sendable {
 
     private static func lanes(
         _ configuration: Configuration, _ storage: any GroupStorage, _ network: any PeerNetwork,
-        _ kinds: RegisteredKinds, _ surroundings: PartitionSurroundings, _ hub: LateHeartbeats
+        _ kinds: RegisteredKinds, _ surroundings: PartitionSurroundings, _ hub: LateHeartbeats, _ logger: Logger
     ) -> [PartitionSurroundings.Lane] {
         let count = configuration.executors.count - 1
         let host = Host(node: configuration.local, boot: configuration.boot)
@@ -170,7 +170,7 @@ public final class PartitionNode: Sendable {
                 {
                     Shard(
                         node: configuration.local, life: configuration.boot, settings: configuration.shard,
-                        makers: Self.makers(configuration, host, kinds),
+                        makers: Self.makers(configuration, host, kinds, logger),
                         seed: configuration.seed &+ 1_000 &+ UInt64(index))
                 }, executor: executor, storage: storage, network: network, service: service,
                 clock: configuration.clock, heartbeats: { hub.submit(.shard(ShardID(index + 1), $0)) })
@@ -179,14 +179,15 @@ public final class PartitionNode: Sendable {
     }
 
     private static func makers(
-        _ configuration: Configuration, _ host: Host, _ kinds: RegisteredKinds
+        _ configuration: Configuration, _ host: Host, _ kinds: RegisteredKinds, _ logger: Logger
     ) -> Shard<PartitionLead>.Makers {
         Shard<PartitionLead>.Makers(
             state: { PartitionState(partition: Self.partition(of: $0)) },
             lead: { group, seed in
                 PartitionLead(
                     partition: Self.partition(of: group), placement: configuration.placement, host: host, kinds: kinds,
-                    schedules: WrittenSchedules(), limits: configuration.limits, seed: seed)
+                    schedules: ZonedSchedules(installed: kinds.installed, logger: logger), limits: configuration.limits,
+                    seed: seed)
             })
     }
 

@@ -116,6 +116,8 @@ final class PartitionService: ShardService {
                 }
             case .check(let activation, let path, let order, let host):
                 self.surroundings.hosting?.send(.check(activation, path, order: order), of: group, to: host.node)
+            case .page(let activation, let path, let page, let host):
+                self.surroundings.hosting?.send(.page(activation, path, page), of: group, to: host.node)
             case .place(let query): self.surroundings.hosting?.place(query, of: group)
             case .deliver(let delivery, let destination, let isUnheard):
                 self.surroundings.service(of: destination)?.route(

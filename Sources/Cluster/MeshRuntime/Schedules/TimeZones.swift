@@ -16,8 +16,12 @@ package struct TimeZones: Sendable {
 
     /// In seconds, at a time in milliseconds. Nil unless the zone has data.
     package func offset(in name: String, at time: UInt64) -> Int? {
-        guard let offsets = try? self.zone(named: name)?.offsets(from: time) else { return nil }
-        return Int(offsets.changes.last { $0.at <= time / 1000 }?.offset ?? offsets.first)
+        (try? self.offsets(of: name, from: time)).map { Int($0.offset(at: time)) }
+    }
+
+    /// Nil for UTC.
+    func offsets(of name: String, from time: UInt64) throws(MeshError) -> ZoneOffsets? {
+        try self.zone(named: name)?.offsets(from: time)
     }
 
     /// Nil for UTC, which needs no data.
@@ -39,7 +43,7 @@ extension ZoneOffsets {
     /// RFC 3339 with this zone's offset: `2027-03-28T03:00:00+02:00`.
     func localTime(_ milliseconds: UInt64) -> String {
         let second = Int64(milliseconds / 1000)
-        let offset = self.changes.last { $0.at <= second }?.offset ?? self.first
+        let offset = self.offset(at: milliseconds)
         let clock = wallTime(UInt64(max(0, second + offset)) * 1000).dropLast(".000Z".count)
         let minutes = Int(abs(offset) / 60)
         return "\(clock)\(offset < 0 ? "-" : "+")\(padded(minutes / 60, to: 2)):\(padded(minutes % 60, to: 2))"

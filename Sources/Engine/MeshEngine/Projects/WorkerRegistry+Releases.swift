@@ -8,6 +8,7 @@ package import MeshWorkers
 extension WorkerRegistry {
     /// The definitions of a deployed worker's agents and actors.
     package func definitions(of hello: WorkerHello, deployedBy caller: Caller) throws -> [ActorDefinition] {
+        if hello.needsVersionGate { try self.mesh.require(.currentFormats, for: WorkerHello.gatedSubject) }
         let specs = try (hello.agents ?? []).map { try self.spec(from: $0, worker: hello.worker, as: caller) }
         return try specs.map(Self.definition)
             + (hello.actors ?? []).map { try self.definition(ofActor: $0, worker: hello.worker, in: nil) }

@@ -35,10 +35,25 @@ extension WorkerRegistry {
         var spec = WorkerActorSpec(name: declared.name, worker: worker ?? self.owner(of: key))
         spec.namespace = namespace ?? self.mesh.definition(named: key)?.team
         if contract != ActorContract() { spec.contract = contract }
+        try self.checkTables(of: spec, at: path)
         return ActorDefinition(
             name: key, path: path, handler: .named(kind: WorkerActorSpec.kind, spec: JSON.encode(spec)),
             mailboxLimit: declared.mailboxLimit ?? ActorDefinition.mailboxLimitDefault, retry: contract.retryPolicy,
             source: Self.source(ActorDefinition.actorKind, key))
+    }
+
+    /// Every worker is checked, since one whose contract is not stored may still get activations.
+    private func checkTables(of own: WorkerActorSpec, at path: PathPattern) throws {
+        guard let contract = own.contract, contract.tables != nil,
+            let stored = self.mesh.definitions(ofKind: WorkerActorSpec.kind).first(where: {
+                $0.path.shape == path.shape
+            }),
+            let spec = self.hub.spec(of: stored), own.namespace == nil || own.namespace == spec.namespace
+        else { return }
+        do { try spec.versions?.checkTables(of: contract, actor: stored.name) } catch {
+            let other = "if no actor has rows in it, run 'meshnode delete \(stored.name)' first"
+            throw MeshError(error.code, error.message, hint: "\(error.hint); \(other)")
+        }
     }
 
     /// Two programs may give one name to classes with different paths. The second then gets a key of its own.

@@ -46,6 +46,7 @@ public struct ActorContract: Codable, Hashable, Sendable {
     public var description: String?
     public var version: String?
     public var methods: [Method]?
+    public var tables: [DeclaredTable]?
     public var stateSchema: JSONValue?
     public var watchable: Bool?
     /// Whether the code has a migration. Nil if its SDK does not say.
@@ -95,6 +96,8 @@ public struct ActorContract: Codable, Hashable, Sendable {
             return "the method '\(name.prefix(64))' needs a name of up to 64 ASCII letters, digits and '_'"
         }
         if Set(names).count < names.count { return "two methods have the same name" }
+        if let complaint = DeclaredTable.complaint(about: self.tables ?? []) { return complaint }
+        if self.tables?.isEmpty == false, self.methods == nil { return "only an actor with methods can have tables" }
         if names.count > Self.methodsMax { return "it has more than \(Self.methodsMax) methods" }
         if !(1...128).contains(self.version?.utf8.count ?? 1) { return "its version must have 1 to 128 bytes" }
         if !Self.timeouts.contains(self.timeoutMilliseconds ?? 1) { return "its timeout must be 1 ms to 24 h" }
@@ -110,6 +113,7 @@ public struct ActorContract: Codable, Hashable, Sendable {
         case description, version, methods, watchable, retry, migrates
         case isRollbackSafe = "safe_rollback"
         case stateSchema = "state_schema"
+        case tables
         case timeoutMilliseconds = "timeout_ms"
     }
 }

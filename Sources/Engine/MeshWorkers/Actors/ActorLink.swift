@@ -22,6 +22,8 @@ struct ActorLink: Sendable {
         case timedOut(Duration)
         case frozen
         case disconnected(wasAlone: Bool)
+        /// The turn wants to read, which a leader of 0.7.0 would not understand.
+        case beforeGate
 
         private struct Failure: Decodable { var message: String }
 

@@ -212,7 +212,8 @@ struct ActorLinker: Sendable {
     private mutating func activate(through link: ActorLink) -> Progress {
         (self.link, self.searchDeadline, self.linkedAt) = (link, nil, .now)
         self.hub.state.withLock { $0.actorWorkers[self.path] = link.instance }
-        let frame = self.actor.activateFrame(self.path, in: link.code)
+        let frame = self.actor.activateFrame(
+            self.path, in: link.code, hasLives: self.hub.mesh.supports(.currentFormats))
         self.link?.send(frame)
         return .linked
     }

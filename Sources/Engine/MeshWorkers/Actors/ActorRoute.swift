@@ -10,6 +10,7 @@ public struct ActorCode: Codable, Hashable, Sendable {
     public var methods: [String]?
     /// Those that only read.
     var reads: [String]?
+    var tables: [String: TableKey]?
     /// In milliseconds.
     var timeout: UInt32?
     var isTransactional: Bool
@@ -23,12 +24,15 @@ public struct ActorCode: Codable, Hashable, Sendable {
         self.version = contract.version
         self.methods = contract.methods?.map(\.name)
         self.reads = contract.reads
+        if case let tables = contract.knownTables, !tables.isEmpty {
+            self.tables = Dictionary(tables.map { ($0.name, $0.key) }) { $1 }
+        }
         self.timeout = contract.turnMilliseconds
         self.isTransactional = contract.retryPolicy != nil
     }
 
     private enum CodingKeys: String, CodingKey {
-        case path, version, methods, reads
+        case path, version, methods, reads, tables
         case timeout = "timeout_ms"
         case isTransactional = "retries"
     }

@@ -38,10 +38,12 @@ final class ServedActor: Sendable {
         return methods.visibleID(of: order.envelope)
     }
 
-    func activateFrame(_ path: ActorPath, in code: ActorCode?) -> [UInt8] {
+    /// - Parameter hasLives: the version gate is open.
+    func activateFrame(_ path: ActorPath, in code: ActorCode?, hasLives: Bool) -> [UInt8] {
         var frame: JSONObject = [
             "type": "activate", "actor": .string(self.spec.name), "path": .string(path.description),
         ]
+        if hasLives { frame["lives"] = .bool(true) }
         if let newer = self.spec.versions?.newer(than: code?.version), !newer.isEmpty {
             frame["newer_versions"] = .array(newer.map { .string($0) })
         }
@@ -89,6 +91,7 @@ final class ServedActor: Sendable {
             .refused(MeshError(.handlerFailed, message, accepted: .yes), as: .invalidResult)
         }
         var turn = answer.turn
+        turn.partitionChanges += try answer.rowChanges(in: code)
         if answer.isRestricted, let sending = turn.sendings.first(where: \.path.isReserved) {
             throw refusal("only an admin's worker may send to \(sending.path)")
         }

@@ -51,6 +51,7 @@ struct WorkerActivation: Sendable {
     /// The actor's version before this worker's first write, which also carries the effects of a class's start hooks.
     private var firstVersion: UInt64?
     private var hasAlarm = false
+    private var reads = OpenReads()
 
     init(of path: ActorPath, _ actor: ServedActor, hub: WorkerHub, host: any TurnHost) {
         self.host = host
@@ -68,6 +69,7 @@ struct WorkerActivation: Sendable {
         case .command(.run(let order, let state)):
             if let state { self.load(state, at: order.version) }
             self.turns.append(order)
+        case .command(.page(let page)): self.perform(self.reads.take(page))
         case .command(.end): self.end(nil)
         case .found(let finding): self.follow(self.linker.take(finding, for: self.wanted, in: runner), in: runner)
         case .received(let frame, let link): if self.linker.isCurrent(link) { self.received(frame) }
@@ -88,6 +90,7 @@ struct WorkerActivation: Sendable {
     private mutating func end(_ error: HandlerStartError?) {
         self.endTicket(as: .withdrawn)
         (self.phase, self.state, self.turns, self.sentCount) = (.ended, ActorState(), [], 0)
+        self.reads.endTurn()
         self.linker.close { [host] in host.ended(error) }
     }
 
@@ -206,7 +209,7 @@ struct WorkerActivation: Sendable {
         default:
             self.hub.state.withLock { $0.actorRouter.noteTimeout(of: self.turns[0].envelope.message.id) }
             self.endTicket(as: .timedOut)
-            self.lose(.timedOut(limit))
+            self.lose(.timedOut(self.linker.timeout ?? limit))
         }
     }
 
@@ -222,8 +225,8 @@ struct WorkerActivation: Sendable {
         self.linker.link?.send(frame)
     }
 
-    /// Of the turn that the worker is in.
-    private var timeout: Duration? { self.sentCount == 0 ? nil : self.linker.timeout }
+    /// Of the turn that the worker is in. Its wait for reads does not count.
+    private var timeout: Duration? { self.sentCount == 0 ? nil : self.linker.timeout.map { $0 + self.reads.waited } }
 
     /// One alarm covers many turns.
     private mutating func setAlarm(in runner: WorkerRunner) {
@@ -243,11 +246,27 @@ struct WorkerActivation: Sendable {
         switch frame["type"].map(WorkerConnection.word) {
         case "answer" where self.sentCount > 0: self.answered(frame)
         case "answer": self.lose(.stopped)
+        case "read": self.read(frame)
         case "drain": self.noteGone()
         case "stopped": self.lose(ActorLink.Loss(stopped: frame))
         default:
-            let reason = "an actor takes only the frames 'answer' and 'stopped'"
+            let reason = "an actor takes only the frames 'answer', 'read' and 'stopped'"
             self.linker.link?.send(WorkerChannel.rejection(because: reason))
+        }
+    }
+
+    private mutating func read(_ frame: ScannedFrame) {
+        guard self.hub.mesh.supports(.currentFormats) else { return self.lose(.beforeGate) }
+        let code = self.linker.link?.code
+        let message = self.sentCount == 0 ? nil : self.actor.visibleID(of: self.turns[0], in: code)
+        self.perform(self.reads.open(frame, in: code, during: message))
+    }
+
+    private mutating func perform(_ step: OpenReads.Step?) {
+        switch step {
+        case .ask(let read)?: self.host.read(read)
+        case .answer(let frame)?: self.linker.link?.send(frame)
+        case nil: break
         }
     }
 
@@ -280,6 +299,7 @@ struct WorkerActivation: Sendable {
     /// The host ends the activation if the outcome discards the turns behind this one.
     private mutating func finish(_ outcome: Result<TurnAnswer, TurnFailure>) {
         self.endTicket(as: .withdrawn)
+        self.reads.endTurn()
         let order = self.turns.removeFirst()
         // An empty array keeps its capacity.
         if self.turns.isEmpty { self.turns = [] }
@@ -300,12 +320,13 @@ struct WorkerActivation: Sendable {
 
     /// A worker's death counts against a message only if no other turn or suspect can have caused it.
     private func failure(_ loss: ActorLink.Loss) -> TurnFailure {
-        let given = self.sentCount - (self.linker.link?.unsent.count ?? 0)
+        let given = self.sentCount - (self.linker.link?.unsent.count(where: WorkerSlot.isTurn) ?? 0)
         switch loss {
         case .timedOut(let limit): return .crashed("its turn took longer than its timeout of \(limit)", as: .timeout)
         case _ where given <= 0, .stopped: return .gone("its worker has stopped it")
         case .crashed(let reason): return .crashed(reason)
         case .frozen: return .interrupted
+        case .beforeGate: return .refused(.awaitsUpgrade, as: .postponed)
         case .disconnected(let wasAlone):
             let order = self.turns[0]
             let mayRepeat = !order.isEphemeral || order.isRead

@@ -44,11 +44,13 @@ public struct ActorVersions: Codable, Hashable, Sendable {
 
     private static let seenMax = 128
     private static let methodsMax = 1_024
+    private static let tablesMax = 256
 
     /// The given versions, in the order in which the mesh first saw them.
     public private(set) var seen: [String] = []
     /// The methods of any version. A message for one of these waits for a worker that has it.
     public private(set) var methods: [String] = []
+    private(set) var tables: [KnownTable]?
     public var pinned: String?
     /// The versions whose states the version before them may use.
     private var compatible: [String]?
@@ -64,6 +66,8 @@ public struct ActorVersions: Codable, Hashable, Sendable {
         }
         let new = (contract.methods ?? []).map(\.name).filter { !self.methods.contains($0) }
         self.methods = (self.methods + new).suffix(Self.methodsMax)
+        let tables = contract.knownTables.filter { table in self.tables?.contains { $0.name == table.name } != true }
+        if !tables.isEmpty { self.tables = Array(((self.tables ?? []) + tables).suffix(Self.tablesMax)) }
     }
 
     /// Notes whether older code may use the states of this code. Call it before `add`.
@@ -113,5 +117,5 @@ public struct ActorVersions: Codable, Hashable, Sendable {
         Array(self.newer(than: version).dropFirst(self.compatible(with: version).count))
     }
 
-    private enum CodingKeys: String, CodingKey { case seen, methods, pinned, compatible, removal }
+    private enum CodingKeys: String, CodingKey { case seen, methods, tables, pinned, compatible, removal }
 }

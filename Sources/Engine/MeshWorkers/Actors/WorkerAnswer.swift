@@ -7,6 +7,8 @@ struct WorkerAnswer {
     let turn: TurnAnswer
     /// The runs to start, as the worker has listed them.
     let starts: [UInt8]?
+    /// The writes to tables, as the worker has listed them.
+    private let rows: [UInt8]?
     /// Deletions come first. A list, since a dictionary would take two spellings of `é` for one key.
     let changes: [(key: String, value: [UInt8]?)]
     /// The worker may send no message to a path below `/meshnode/`.
@@ -27,10 +29,20 @@ struct WorkerAnswer {
         self.starts = members["start"].flatMap {
             frame.bytes[$0].first == UInt8(ascii: "n") ? nil : Array(frame.bytes[$0])
         }
+        self.rows = members["rows"].flatMap {
+            frame.bytes[$0].first == UInt8(ascii: "n") ? nil : Array(frame.bytes[$0])
+        }
         self.changes = try Self.deletions(frame["delete"]) + Self.values(in: frame)
         self.isRestricted = frame.members["restricted"] != nil
         let key = self.starts == nil ? nil : frame["caller"]
         self.key = key.flatMap { try? JSON.decode(WorkerKey.self, from: $0) }
+    }
+
+    func rowChanges(in code: ActorCode?) throws(TurnFailure) -> [StateChange] {
+        guard let rows = self.rows else { return [] }
+        do { return try RowWrite.list(rows, of: "'rows'", in: code).map(\.change) } catch {
+            throw Self.invalid(error.description)
+        }
     }
 
     private static func deletions(_ list: ArraySlice<UInt8>?) throws(TurnFailure) -> [(key: String, value: [UInt8]?)] {

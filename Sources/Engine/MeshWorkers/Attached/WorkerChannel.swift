@@ -178,11 +178,13 @@ final class WorkerSlot: Sendable {
         self.connection.forget(self)
     }
 
+    static func isTurn(_ frame: [UInt8]) -> Bool { frame.starts(with: #"{"type":"turn""#.utf8) }
+
     /// Like `send`, but returns false if the worker's queue is full.
     func offer(_ message: [UInt8]) throws -> Bool {
         guard try self.isFrame(message) else { return true }
         // The answer may arrive before `offer` returns.
-        let turns = message.starts(with: #"{"type":"turn""#.utf8) ? 1 : 0
+        let turns = Self.isTurn(message) ? 1 : 0
         self.state.withLock { state in
             if state.turnCount == 0 { state.turnBegan = .now }
             state.turnCount += turns

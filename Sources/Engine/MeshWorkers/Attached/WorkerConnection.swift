@@ -331,6 +331,11 @@ final class WorkerConnection: Sendable {
         guard !self.hub.mesh.isDraining else {
             throw MeshError(.unavailable, "\(self.node) is draining", hint: "connect to another node")
         }
+        guard self.hub.mesh.supports(.currentFormats) || !hello.needsVersionGate else {
+            throw MeshError(
+                .unavailable, "\(WorkerHello.gatedSubject) need every member at this release",
+                hint: "finish the upgrade; 'meshnode members' shows the versions")
+        }
         try await register(hello)
         self.state.withLock { $0.hello = hello }
         self.gate.attach(self.promisesPongs ? self.socket : nil, threaded: hello.threaded ?? [:])
@@ -372,7 +377,7 @@ final class WorkerConnection: Sendable {
     private func welcome() -> JSONObject {
         let features: [JSONValue] = [
             "deploys", "chat", "chat_options", "approvers", "search", "undo_on_failure", "flow_control", "triggers",
-            "end_user", .string(Self.actorMethods),
+            "end_user", .string(Self.actorMethods), "actor_tables",
         ]
         return [
             "type": "welcome", "protocol": .integer(Self.version), "node": .string(self.node),

@@ -188,7 +188,8 @@ public enum ExecLine {
             } catch { throw .invalidAnswer("\(error)") }
             return Answer(turn: turn, state: state)
         case (nil, let failure?):
-            guard members["state"] == nil, members["send"] == nil, members["timers"] == nil else {
+            guard members["state"] == nil, members["send"] == nil, members["timers"] == nil, members["rows"] == nil
+            else {
                 throw .invalidAnswer(
                     "it has an error and other fields, but a failed turn cannot change or send anything")
             }

@@ -37,6 +37,10 @@ import Testing
             .report(TurnReport(Self.id, number: 2, .wantsCommit)), .report(TurnReport(Self.id, number: 2, .notBegun)),
             .report(TurnReport(Self.id, number: 2, .brokenOff)),
             .renewed(Self.id),
+            .read(Self.id, order: 2, TurnRead(number: 1, .row(table: "t", key: [1]))),
+            .read(Self.id, order: 2, TurnRead(number: 2, .rows(table: "t", RowKey.all(isReversed: true), limit: 5))),
+            .read(Self.id, order: 2, TurnRead(number: 3, .timers(TimerID.allNamed))),
+            .page(Self.id, path("/a"), .init(number: 3, entries: [StorageEntry(key: [1], value: [2])], isCut: true)),
             .missing(Self.id, order: 2), .disowned(Self.id), .waiting(Self.id, reason: "a backlog"),
         ]
     }()
@@ -75,15 +79,34 @@ import Testing
         var result = Self.result
         result.reply = Array(repeating: 0, count: 1 << 20)
         result.changes = [StateChange(key: [1], value: Array(repeating: 0, count: 1 << 20))]
-        #expect(result.excess?.code == .handlerFailed)
+        #expect(Self.refusal(of: result)?.code == .handlerFailed)
         result.changes = []
-        #expect(result.excess == nil)
+        #expect(Self.refusal(of: result) == nil)
         result.reply.append(0)
-        #expect(result.excess != nil)
-        #expect(Self.result.excess == nil)
-        // Nobody could read it, though it fits.
+        #expect(Self.refusal(of: result) != nil)
+        #expect(Self.refusal(of: Self.result) == nil)
+        // Nobody could read these, though they fit.
         let large = Message(id: MessageID(high: 5, low: 6), body: Array(repeating: 9, count: Message.bodyBytesMax + 1))
-        #expect(TurnResult(letters: [Letter(path("/a"), Envelope(large))]).excess != nil)
+        #expect(Self.refusal(of: TurnResult(letters: [Letter(path("/a"), Envelope(large))])) != nil)
+        #expect(Self.refusal(of: TurnResult(changes: [StateChange(key: [97], value: large.body)])) != nil)
+        #expect(Self.refusal(of: TurnResult(changes: [StateChange(key: large.body, value: nil)])) != nil)
+    }
+
+    @Test("a row and a time zone wait for the version gate") func gate() throws {
+        let row = StateChange(table: "t", key: RowKey([.integer(1)]), value: [1])
+        let zoned = ZonedCron(try Cron(parsing: "@daily"), zone: "Europe/Berlin", offset: 3_600)
+        let timer = TimerChange.set(name: "t", due: 1, schedule: zoned.text, body: [])
+        for result in [TurnResult(changes: [row]), TurnResult(timers: [timer])] {
+            #expect(Self.refusal(of: result) == nil)
+            #expect(Self.refusal(of: result, isGateOpen: false) == .awaitsUpgrade)
+        }
+        #expect(ZonedCron(zoned.text) == zoned)
+    }
+
+    private static func refusal(of result: TurnResult, isGateOpen: Bool = true) -> MeshError? {
+        result.complaint(
+            at: path("/a"), for: Self.order().envelope, isRead: false, limits: LeadLimits(), isGateOpen: isGateOpen)
+            ?? result.excess(at: path("/a"))
     }
 
     @Test("what stands beside the bytes of many letters counts, too") func manyLetters() throws {
@@ -93,9 +116,9 @@ import Testing
             reply: Array(repeating: 0, count: 1 << 20),
             letters: Array(
                 repeating: Letter(far, Envelope(message, reference: String(repeating: "r", count: 255))), count: 1_000))
-        #expect(result.excess?.code == .handlerFailed)
+        #expect(result.excess(at: path("/a"))?.code == .handlerFailed)
         result.reply = []
-        #expect(result.excess == nil)
+        #expect(result.excess(at: path("/a")) == nil)
         let report = HostFrame.report(TurnReport(Self.id, number: 1, .finished(result)))
         #expect(report.encoded(of: Self.partition).count + PeerFrame.headerBytes <= PeerFrame.bytesMax)
     }

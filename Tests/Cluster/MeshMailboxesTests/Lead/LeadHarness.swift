@@ -321,6 +321,7 @@ final class LeadGroup {
             self.hostStates[id] = nil
             self.hosted.removeAll { $0.order.activation == id }
         case .place(let query): self.queries.append(query)
+        case .page: Issue.record("no turn of these tests reads")
         case .check(let id, _, let order, let host): self.checks.append((id, order, host))
         case .deliver(let delivery, let destination, _): self.deliveries.append((delivery, destination))
         case .deliveryAnswer(let answer, let route): self.deliveryAnswers.append((answer, route))
@@ -381,6 +382,9 @@ extension TestDisk {
                 bytes += key.count + value.count
             }
             return entries
+        case .slice(let range, let limit, _):
+            let entries = self.range([]).map { StorageEntry(key: $0.0, value: $0.1) }.filter { range.contains($0.key) }
+            return Array((range.isReversed ? entries.reversed() : entries).prefix(limit))
         }
     }
 }

@@ -66,6 +66,9 @@ struct MemoryGroups {
             return values.keys.filter { $0.starts(with: prefix) && !$0.lexicographicallyPrecedes(start) }
                 .sorted { $0.lexicographicallyPrecedes($1) }.prefix(limit)
                 .map { StorageEntry(key: $0, value: values[$0] ?? []) }
+        case .slice(let range, let limit, _):
+            return values.keys.filter(range.contains).sorted { $0.lexicographicallyPrecedes($1) != range.isReversed }
+                .prefix(limit).map { StorageEntry(key: $0, value: values[$0] ?? []) }
         }
     }
 

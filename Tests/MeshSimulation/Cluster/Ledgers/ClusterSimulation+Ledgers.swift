@@ -15,8 +15,10 @@ extension ClusterSimulation {
     mutating func run(
         _ order: TurnOrder, of ledger: Ledger, _ state: ActorState, _ key: Residences.Key, _ process: ClusterProcess
     ) {
+        let before = state
         var state = state
-        let end = self.turn(order, of: ledger, &state, fails: process.turns.fails)
+        var end = self.turn(order, of: ledger, &state, fails: process.turns.fails)
+        if self.scenario.hasRows { self.writeRows(of: &end, state) }
         self.narrate(process.place, key.group, "runs \(order.summary): \(end.summary)")
         // A slow turn has its call stored, and closes the pipeline.
         let longest: Duration =
@@ -25,7 +27,11 @@ extension ClusterSimulation {
             case 1..<10: .milliseconds(250)
             default: .milliseconds(1)
             }
-        self.later([.finished(end, state)], key, process, within: longest)
+        if self.scenario.hasRows, self.random.below(4) == 0 {
+            self.readRows(on: before, then: .finished(end, state), key, process, within: longest)
+        } else {
+            self.later([.finished(end, state)], key, process, within: longest)
+        }
         if process.turns.fails, self.random.below(256) == 0 { self.later([.gone], key, process, within: longest * 2) }
     }
 

@@ -11,6 +11,7 @@ struct LeadQuestions: Sendable {
         case timers
         /// The timers that a turn changes.
         case armed(ActorPath)
+        case turnRead(StartedRead)
         case erasure(ActorPath)
         case keys([RefusedRequest])
         /// The key of a call that may run before it is stored.

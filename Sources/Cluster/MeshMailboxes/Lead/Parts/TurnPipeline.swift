@@ -15,6 +15,8 @@ struct TurnPipeline: Sendable {
         var end: TurnReport.End?
         /// Its message is on its way into the mailbox, and its end waits for that.
         var isStoring = false
+        /// They wait until the turns before it are applied.
+        var reads: [TurnRead] = []
     }
 
     private var turns: Deque<Running> = []
@@ -39,6 +41,20 @@ struct TurnPipeline: Sendable {
         else { return false }
         self.turns[place].end = report.end
         return true
+    }
+
+    /// Ignores a repeat, and the read of a turn that is not running.
+    mutating func hold(_ read: TurnRead, of order: UInt64) {
+        guard let place = self.turns.firstIndex(where: { $0.number == order }), self.turns[place].end == nil,
+            self.turns[place].reads.count < TurnRead.openMax, !self.turns[place].reads.contains(read)
+        else { return }
+        self.turns[place].reads.append(read)
+    }
+
+    /// Returns the reads of the oldest turn. Nil if it has none.
+    mutating func takeReads() -> (order: UInt64, reads: [TurnRead])? {
+        guard !self.turns.isEmpty, !self.turns[0].reads.isEmpty else { return nil }
+        return (self.turns[0].number, exchange(&self.turns[0].reads, with: []))
     }
 
     mutating func removeFirst() { self.turns.removeFirst() }
