@@ -130,8 +130,8 @@ extension TurnResult {
 extension StateChange {
     /// The marks of saved state (0xFB), events (0xFC), lives (0xFD) and rows (0xFE).
     fileprivate var needsGate: Bool { 0xFB...Self.rowMark ~= self.key.first ?? 0 }
-    /// A read may migrate the state, and save it for that.
-    fileprivate var isClosedToReads: Bool { 0xFC...Self.rowMark ~= self.key.first ?? 0 }
+    /// A read may save the state for a migration, and emit an event that is not kept.
+    fileprivate var isClosedToReads: Bool { 0xFC...Self.rowMark ~= self.key.first ?? 0 && self.key != [0xFC, 0] }
 
     fileprivate var name: String { clipped(String(decoding: self.key, as: UTF8.self), toBytes: 64) }
 
