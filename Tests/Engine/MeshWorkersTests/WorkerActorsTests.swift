@@ -44,6 +44,7 @@ private final class Room: TurnHost {
 
     func started() { self.note(.started) }
     func waits(because reason: String?) {}
+    func read(_ read: TurnRead) { Issue.record("no turn of these tests reads") }
     func gone() { self.note(.gone) }
     func ended(_ error: HandlerStartError?) { self.note(.ended) }
 
