@@ -12,6 +12,7 @@ from sdk_support import sockets, spawn_python
 from support import MARK, Mesh, Spawned, wait_until
 
 HERE = Path(__file__).parent
+PYTHON_FILES = ["bank_accounts.py", "journal_actors.py", "shelf_actors.py"]
 SWIFT_WORKER = os.environ.get("MESHNODE_TEST_SWIFT_WORKER", "")
 
 
@@ -27,7 +28,7 @@ class Replica:
 class Workers:
     def __init__(self, mesh: Mesh, languages: list[str], replicas: int, *python_files: str) -> None:
         self.mesh = mesh
-        self.python_files = [HERE / name for name in ("bank_accounts.py", "journal_actors.py", *python_files)]
+        self.python_files = [HERE / name for name in (*PYTHON_FILES, *python_files)]
         self.markers = mesh.folder / "markers"
         self.markers.mkdir()
         self.lock, self.stopped = threading.Lock(), threading.Event()

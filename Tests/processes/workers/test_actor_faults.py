@@ -1,6 +1,7 @@
 """Typed actors in several languages exchange money through faults and a rolling deploy, and nothing is lost.
 
-Each fault also strikes a burst of calls, sends and reads on journals, whose histories must be linearizable.
+Each fault also strikes a burst of calls, sends and reads on journals, whose histories must be linearizable, and
+one on a shelf, which has a table and destroys itself.
 
 ACTOR_SEEDS=FIRST:COUNT chooses the seeds, and ROUNDS says how often each kind of fault occurs. With more than one
 round, any node may freeze too. `scripts/stress actors` sets both. A seed fixes the requests and faults, but not their
@@ -22,6 +23,7 @@ from bank_clients import BURSTS, Bank
 from bank_workers import SWIFT_WORKER, Workers
 from journal_audit import Attempt, JournalAudit, Operation
 from journal_clients import Journal
+from shelf_clients import Shelf
 from support import Mesh, NodeCase, wait_until
 from typescript_support import needs_typescript
 
@@ -29,6 +31,7 @@ FIRST, COUNT = map(int, os.environ.get("ACTOR_SEEDS", "1:1").split(":"))
 ROUNDS = int(os.environ.get("ROUNDS", "1"))
 # The clients of the hot journal, and the operations of each in a burst.
 WRITERS, WRITES = 6, 5
+SHELF_CLIENTS = 3
 
 
 @contextlib.contextmanager
@@ -54,6 +57,7 @@ class Search:
             for language in languages
             if language != "swift"
         ]
+        self.shelf = Shelf(self.nodes, "/shelves/a")
         self.hot, self.leader = self.journals[0], self.nodes[0]
 
     def note(self, text: str) -> None:
@@ -102,7 +106,7 @@ class Search:
 
     def write_journals(self, clients: Executor) -> list[Future[None]]:
         """The hot journal has turns in its pipeline. The other has one client, so its calls find it idle."""
-        journals = [self.hot] * (WRITERS - 1) + self.journals
+        journals = [self.hot] * (WRITERS - 1) + self.journals + [self.shelf] * SHELF_CLIENTS
         return [
             clients.submit(each.submit, each.plan(self.chance, WRITES), random.Random(self.chance.random()))
             for each in journals
@@ -127,7 +131,7 @@ class Search:
         self.bank.touch("open")
         for journal in self.journals:
             journal.complete("call")
-        with ThreadPoolExecutor(BURSTS + 2 * (WRITERS + 1)) as clients:
+        with ThreadPoolExecutor(BURSTS + 2 * (WRITERS + 1 + SHELF_CLIENTS)) as clients:
             for number, fault in enumerate(faults):
                 self.hot = self.chance.choice(self.journals)
                 self.leader = self.hot.leader()
@@ -140,7 +144,7 @@ class Search:
         self.note("the faults have ended")
         self.workers.wait_retired()
         self.bank.touch("close")
-        problems = [self.bank.settle().report(), *(each.audit().report() for each in self.journals)]
+        problems = [self.bank.settle().report(), self.shelf.report(), *(each.audit().report() for each in self.journals)]
         problems += (f"{each.output.name} has exited:\n{each.text()[-1000:]}" for each in self.workers.crashes())
         problems += (f"{node.name} has exited:\n{node.tail()}" for node in self.nodes if not node.running)
         self.note("the audit has ended")
@@ -245,6 +249,15 @@ class PlantedBugs(NodeCase):
 
     def test_a_canceled_timer_fires(self) -> None:
         self.expect_in(self.write("tick"), ("tick", "j7-arm"))
+
+    def test_a_shelf_shows_wrong_rows(self) -> None:
+        """Only a node can have these bugs, so they are planted in the history."""
+        shelf = Shelf([self.node], "/shelves/planted")
+        shelf.submit(["a", "b-destroy", "c-raise", "d-refuse", "e-look"], random.Random(1))
+        self.assertEqual((shelf.visits[-1].view, list(shelf.findings())), ([["c-raise"]] * 2, []))
+        for rows, kind in (["c-raise", "d-refuse"], "rows"), (["a", "c-raise"], "revived"), ([], "lost"):
+            shelf.visits[-1].view = [rows, rows]
+            self.assertEqual([each[0] for each in shelf.findings()], [kind])
 
     def test_a_call_that_a_handler_has_seen_is_declined(self) -> None:
         """Only a node can have this bug, so it is planted in the history."""
