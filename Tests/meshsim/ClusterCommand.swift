@@ -33,6 +33,9 @@ struct ClusterCommand: AsyncParsableCommand {
     @Option(help: "Operations that clients begin in a virtual second, whether or not earlier ones are answered.")
     var operations = 100
 
+    @Flag(help: "With --methods: further actors destroy themselves.")
+    var lives = false
+
     @Flag(help: "Clients call, send to and read actors with methods instead, in bursts.")
     var methods = false
 
@@ -118,6 +121,7 @@ struct ClusterCommand: AsyncParsableCommand {
         scenario.shards = self.shards
         scenario.seed = seed
         scenario.duration = self.series.minutes.duration
+        scenario.hasLives = self.lives
         scenario.operations = self.operations
         scenario.hasMethods = self.methods
         scenario.hasSlots = self.slots
@@ -191,7 +195,9 @@ extension ClusterScenario {
         let load =
             "--operations \(self.operations)" + (self.hasMethods ? " --methods" : "")
             + (self.hasSlots ? " --slots" : "")
-        let words = ["meshsim cluster", size, "--minutes \(milliseconds / 60_000) \(load)"]
+        let words = [
+            "meshsim cluster" + (self.hasLives ? " --lives" : ""), size, "--minutes \(milliseconds / 60_000) \(load)",
+        ]
         let kept = self.kept.map { "--keep \(PlaceList(places: $0))" }
         let workstations = self.workstations == 0 ? nil : "--workstations \(self.workstations)"
         let hung = self.hungDisks == 0 ? nil : "--hung-disks \(self.hungDisks)"

@@ -9,6 +9,10 @@ public protocol ActorAdministration: Sendable {
     func records(of path: ActorPath, after: String?) async throws -> [UInt8]
     /// Deletes the timers, the waiting messages and the state. A turn in progress is cut off.
     func erase(_ path: ActorPath) async throws
+    /// Like `erase`, for an end user's actor. It also blanks these stored replies, and purges these dead letters.
+    func eraseForUser(_ path: ActorPath, replies: [String], deadLetters: [DeadLetterID]) async throws
+    /// Brings back the keys that the actor's latest migration has changed.
+    func restore(_ path: ActorPath) async throws -> RestoredState
     /// The actors of a definition run their next turn in a new handler.
     func restart(definition name: String) async throws -> RestartView
 }
@@ -32,6 +36,19 @@ public struct StoredActorsView: Codable, Sendable {
     public init(actors: [Actor], next: String?) {
         self.actors = actors
         self.next = next
+    }
+}
+
+public struct RestoredState: Codable, Sendable {
+    public var path: String
+    /// The actor's new version.
+    public var version: UInt64
+    public var keys: [String]
+
+    public init(path: String, version: UInt64, keys: [String]) {
+        self.path = path
+        self.version = version
+        self.keys = keys
     }
 }
 

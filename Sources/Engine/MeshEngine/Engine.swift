@@ -24,6 +24,7 @@ public final class Engine: Sendable {
     package let leases = Leases()
     package let recentRecords = RecentRecords()
     let suppliedCuts = SuppliedCuts()
+    let recentStarts = RecentStarts()
     package let holds = RunHolds()
     let tasks = TaskSet()
     let dispatching = Dispatcher.Shared()
@@ -42,6 +43,7 @@ public final class Engine: Sendable {
     ) {
         let budgets = TokenBudgets(actors: ActorClient(mesh: mesh))
         self.init(mesh: mesh, catalog: catalog, workers: workers, settings: settings, budgets: budgets, logger: logger)
+        workers?.observeStarts { [recentStarts] in recentStarts.note($0.run) }
         workers?.countQueued { [weak self] in self?.dispatcher.waitingForWorkers ?? [:] }
     }
 
@@ -92,6 +94,7 @@ public final class Engine: Sendable {
             QueryService<UsageSums>(mesh: self.mesh), QueryService<RunIDs>(mesh: self.mesh),
             QueryService<RunChanges>(mesh: self.mesh),
             QueryService<OpenRuns>(mesh: self.mesh), self.holds, QueryService<UserTraces>(mesh: self.mesh),
+            QueryService<UserActors>(mesh: self.mesh), self.recentStarts,
             QueryService<SessionIndex>(mesh: self.mesh), MeshCapacity(engine: self),
             QueryService<RunRows>(mesh: self.mesh), IdleSessionStart(engine: self),
             QueryService<DiskScan>(mesh: self.mesh),

@@ -1,17 +1,21 @@
 internal import MeshAPI
 internal import MeshAgents
+internal import MeshCore
 internal import MeshEngine
 internal import MeshJournal
 internal import MeshKnowledge
 internal import MeshMembership
+internal import MeshPlacement
 internal import MeshRuntime
 internal import MeshTransport
+internal import MeshWorkers
 internal import Synchronization
 
 /// Removes what an erased user's runs have printed from the members' logs.
 ///
 /// A line names at most its run, and a run that is gone no longer names its user. So a node removes the lines of all
-/// runs that are gone, and the output of workers that names no run.
+/// runs that are gone, and the output of workers that names no run. It also removes all lines about the
+/// actors of end users.
 final class LogErasure: MeshService {
     private static let timeout = Duration.seconds(15)
     private static let pollPeriod = Duration.seconds(30)
@@ -85,8 +89,11 @@ final class LogErasure: MeshService {
         } then: { run in
             if let run { gone.insert(run) }
         }
+        let personal = self.engine.mesh.definitions(ofKind: WorkerActorSpec.kind).compactMap(\.userTemplate)
         self.journal.removeLogs { line in
-            line["run"].map(gone.contains) ?? (line["replica"] != nil && !Self.lifecycle.contains(line.message))
+            let paths = ["path", "actor"].compactMap { line[$0].flatMap { try? ActorPath($0) } }
+            if paths.contains(where: { path in personal.contains { $0.user(of: path) != nil } }) { return true }
+            return line["run"].map(gone.contains) ?? (line["replica"] != nil && !Self.lifecycle.contains(line.message))
         }
         self.handled.withLock { $0 = erasure }
     }

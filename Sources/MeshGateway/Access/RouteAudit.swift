@@ -132,7 +132,9 @@ final class RouteAudit: Sendable {
         case .ofAdmins(let action): return request.caller.role == .admin ? action : nil
         case .forOwner: return request.caller.role == .admin && request.query["owner"] != nil ? .adminRequest : nil
         case .unblocking:
-            let actions: [String: AuditEntry.Action] = ["retry": .actorRetried, "skip": .actorSkipped]
+            let actions: [String: AuditEntry.Action] = [
+                "retry": .actorRetried, "skip": .actorSkipped, "restore": .actorRestored,
+            ]
             return actions[request.actorAndVerb.verb]
         case .message:
             guard let path = try? ActorPath(request["**"]), path.isReserved,
@@ -175,9 +177,10 @@ final class RouteAudit: Sendable {
         if self.route.path.hasSuffix("{id}") { entry.details["run"] = .string(short(request["id"])) }
         if self.route.path.contains("{base}") { entry.details["base"] = .string(short(request["base"])) }
         let namespaces = request.policy.namespaces
-        if [.actorPatched, .actorRetried, .actorSkipped].contains(action) {
+        if [.actorPatched, .actorRetried, .actorSkipped, .actorRestored].contains(action) {
             definition = (try? ActorPath(subject)).flatMap { namespaces?.mesh.allDefinitions.resolve($0)?.name }
         }
+        if let definitions = namespaces?.mesh.allDefinitions { entry.hideUsersActors(among: definitions) }
         if action == .actorPinned { definition = request["name"] }
         entry.namespace =
             request.caller.namespace ?? request.value("namespace")

@@ -110,12 +110,15 @@ package struct ActorRoutes: RouteGroup {
 
     private func unblock(_ request: RoutedRequest) async throws -> Response {
         let (text, verb) = request.actorAndVerb
-        guard verb == "retry" || verb == "skip" else {
-            throw MeshError(.notFound, "the actor's path must be followed by :retry or :skip")
+        guard ["retry", "skip", "restore"].contains(verb) else {
+            throw MeshError(.notFound, "the actor's path must be followed by :retry, :skip or :restore")
         }
         let path = try ActorPath(text)
         let message: String? = request.query["message"].map { String($0) }
         guard message == nil || verb == "skip" else { throw MeshError(.invalidArgument, "only :skip takes a message") }
+        if verb == "restore", let actors = self.engine.mesh.administration {
+            return .json(try await actors.restore(path))
+        }
         let id = verb == "skip" ? try await self.actors.skip(path, message: message) : try await self.actors.retry(path)
         return .json(["path": path.description, "message_id": id])
     }

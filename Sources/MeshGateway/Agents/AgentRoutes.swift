@@ -140,7 +140,14 @@ extension Routes {
     ) {
         self.add(method, path, label: label, teams: teams, access: access, query: query, options: options) { request in
             try await engine.checkAvailable()
-            do { return try await handler(request) } catch let refusal as InputRequired {
+            do {
+                do { return try await handler(request) } catch let error as MeshError
+                    where error.code == .notFound && path.hasPrefix("/v1/runs/{id}")
+                {
+                    guard try await engine.awaitStart(of: request["id"]) else { throw error }
+                    return try await handler(request)
+                }
+            } catch let refusal as InputRequired {
                 return .inputRequired(refusal.run)
             } catch let error as AgentError {
                 throw HTTPFailure(.internalServerError, error.code, error.message, hint: error.hint)

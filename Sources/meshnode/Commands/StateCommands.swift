@@ -10,7 +10,7 @@ struct StateCommand: AsyncParsableCommand {
         commandName: "state", abstract: "Read, watch, change or delete the state, timers and mailbox of actors.",
         subcommands: [
             StateShowCommand.self, StateWatchCommand.self, StateSetCommand.self, StateExportCommand.self,
-            StateDeleteCommand.self,
+            StateDeleteCommand.self, StateRestoreCommand.self,
         ],
         defaultSubcommand: StateShowCommand.self)
 }
@@ -169,7 +169,9 @@ struct StateExportCommand: DataDirectoryCommand {
 struct StateDeleteCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "delete", abstract: "Delete the state, timers and waiting messages of actors.",
-        discussion: "A turn in progress is cut off, and waiting callers get an error. Dead letters stay.")
+        discussion:
+            "A turn in progress is cut off, and waiting callers get an error. Open callbacks reach nobody. Dead letters stay."
+    )
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var directory: DataDirectoryOptions

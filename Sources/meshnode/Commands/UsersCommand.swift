@@ -10,12 +10,12 @@ struct UsersCommand: AsyncParsableCommand {
 
 struct UsersEraseCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
-        commandName: "erase", abstract: "Erase an end user's runs, sessions, files and memory.",
+        commandName: "erase", abstract: "Erase an end user's actors, runs, sessions, files and memory.",
         discussion: "Open runs are canceled. If the command is interrupted, repeat it. Without data, it exits with 4.")
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var directory: DataDirectoryOptions
-    @Argument(help: "The 'user' of the runs, or a channel's sender.") var user: String
+    @Argument(help: "The 'user' of the runs and actors, or a channel's sender.") var user: String
     @Option(help: ArgumentHelp("The API key that acts for the user; by default the caller.", valueName: "NAME"))
     var owner: String?
 
@@ -35,7 +35,8 @@ struct UsersEraseCommand: DataDirectoryCommand {
 
     private static func lines(of erasure: Erasure) -> [String] {
         let memory = erasure.memories.isEmpty ? "" : ", and the memory at " + erasure.memories.joined(separator: ", ")
-        let runs = counted(erasure.runs, "run", "runs")
+        let actors = erasure.actors.flatMap { $0 == 0 ? nil : counted($0, "actor") + ", " } ?? ""
+        let runs = actors + counted(erasure.runs, "run", "runs")
         let sessions = counted(erasure.sessions, "session", "sessions")
         let summary =
             !erasure.found

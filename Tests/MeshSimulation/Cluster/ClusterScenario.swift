@@ -24,6 +24,8 @@ public struct ClusterScenario: Sendable {
     public var faults = ConsensusScenario.Faults.only([])
     /// Operations that clients begin in a virtual second, whether or not earlier ones are answered.
     public var operations = 100
+    /// With `hasMethods`: further actors destroy themselves.
+    public var hasLives = false
     /// Clients call actors with methods, instead of built-in actors and chains.
     public var hasMethods = false
     /// Idempotency keys name slots, and late copies of their messages arrive.

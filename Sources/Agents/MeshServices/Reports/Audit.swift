@@ -85,6 +85,7 @@ package struct Audit: CallerService {
             .userErased, self.caller.id ?? self.caller.credential,
             details: [
                 "runs": .integer(erasure.runs), "sessions": .integer(erasure.sessions), "complete": .bool(isComplete),
+                "actors": erasure.actors == 0 ? nil : erasure.actors.map { .integer($0) },
             ])
         entry.namespace = self.caller.id.flatMap(self.service.namespaces.namespace(ofOwner:))
         entry = entry.signed(by: AuditLog.caller ?? self.caller, on: self.engine.mesh)

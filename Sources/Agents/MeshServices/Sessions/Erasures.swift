@@ -10,6 +10,8 @@ package struct Erasure: Codable, Sendable {
     package var user: String
     package var runs = 0
     package var sessions = 0
+    /// Nil from 0.7.0.
+    package var actors: Int? = 0
     /// The agents whose semantic or episodic memory had something of the user.
     package var memories: [String] = []
     /// Owners whose runs name a user of the same name. Nothing of theirs was erased.
@@ -19,7 +21,7 @@ package struct Erasure: Codable, Sendable {
     package var found = false
 
     private enum CodingKeys: String, CodingKey {
-        case user, runs, sessions, memories, warnings, found
+        case user, runs, sessions, actors, memories, warnings, found
         case otherOwners = "other_owners"
     }
 }
@@ -31,6 +33,8 @@ package protocol UserMemory: Sendable {
     /// `sessions` may have memories from before they had a user. Returns a warning if some memory is out of reach.
     func erase(_ user: EndUser, at agent: String, sessions: [String]) async throws -> String?
     func removeCachedValue(at path: ActorPath) async throws
+    /// The memory of another owner.
+    func owned(by owner: String?) -> Self
 }
 
 // What leads to a piece of data is removed after it, so a repeated call finds all that an interrupted one has left.
@@ -42,15 +46,58 @@ package struct Erasures: CallerService {
     /// The label of the runs that evaluate a case which was made from a user's run. Its value is the `EndUser.key`.
     static let copyLabel = "meshnode/copy-of"
     /// For canceled runs to end.
-    private static let erasureWaitMax = Duration.seconds(20)
+    static let erasureWaitMax = Duration.seconds(20)
     /// A user whose messages keep coming always has new runs.
     private static let erasureRoundsMax = 100
 
     /// Erases as much as it can, and then throws the first failure.
     package func erase(user name: String, from memory: some UserMemory) async throws -> Erasure {
         try self.caller.checkMayChange()
-        let user = EndUser(name, owner: self.caller.id)
         var erasure = Erasure(user: name)
+        var failure = (any Error)?.none
+        var actors = Set<String>()
+        var owners = Set([self.caller.id])
+        var shared = Set<String>()
+        do {
+            // The actors go first, so that they start no more runs, and get no callbacks from the canceled ones.
+            try await self.eraseActors(of: name, into: &actors, &erasure)
+            let runs = try await self.runsOfActors(actors, for: name)
+            // Their workers' keys also have the user's sessions and memory.
+            for owner in runs.filter({ $0.record.tags?.user == EndUser.shortened(name) }).map(\.record.owner)
+            where owners.insert(owner).inserted {
+                // A key that serves several namespaces may have another person of this name.
+                guard owner.flatMap(self.service.namespaces.namespace(ofOwner:)) == self.actorsNamespace else {
+                    shared.insert(owner ?? "")
+                    continue
+                }
+                var worker = Caller(id: owner, role: .admin)
+                worker.namespace = self.caller.namespace
+                try await self.engine.service(for: worker).erasures.eraseOwned(
+                    by: name, from: memory.owned(by: owner), &erasure)
+            }
+        } catch { failure = error }
+        do {
+            try await self.eraseOwned(by: name, from: memory, andRunsOf: actors, &erasure)
+            // A callback for a destroyed actor may have become a dead letter meanwhile.
+            if erasure.runs > 0 { try await self.eraseActors(of: name, into: &actors, &erasure) }
+            let others = Set(erasure.otherOwners).subtracting(owners.map { $0 ?? "" }).union(shared)
+            erasure.otherOwners = others.union(try await self.ownersOfOtherActors(of: name)).sorted()
+        } catch { failure = failure ?? error }
+        erasure.actors = actors.count
+        erasure.found = erasure.found || !actors.isEmpty
+        if failure == nil, !erasure.found { try self.checkOwnerExists() }
+        do { try await self.service.auditLog.audit(erasure, isComplete: failure == nil) } catch {
+            failure = failure ?? error
+        }
+        if let failure { throw failure }
+        return erasure
+    }
+
+    /// Erases what the caller's key has of the user, and adds it to `erasure`.
+    private func eraseOwned(
+        by name: String, from memory: some UserMemory, andRunsOf actors: Set<String>? = nil, _ erasure: inout Erasure
+    ) async throws {
+        let user = EndUser(name, owner: self.caller.id)
         var failure = (any Error)?.none
         var sessions = try await self.traces(of: user).compactMap(SessionPath.init)
         for (agent, name) in memory.presumedSessions(of: user) where self.service.permissions.mayUse(agent) {
@@ -59,7 +106,7 @@ package struct Erasures: CallerService {
             else { continue }
             sessions += [SessionPath(path)].compactMap(\.self)
         }
-        do { try await self.deleteRuns(of: user, in: sessions, &erasure) } catch { failure = error }
+        do { try await self.deleteRuns(of: user, in: sessions, andOf: actors, &erasure) } catch { failure = error }
         // The runs may have stored more before they ended.
         let traces = try await self.traces(of: user)
         let known = Set(sessions.map(\.path))
@@ -70,7 +117,7 @@ package struct Erasures: CallerService {
             do {
                 erasure.warnings += [try await memory.erase(user, at: agent, sessions: own.map(\.name))]
                     .compactMap(\.self)
-                if remembering.contains(agent) { erasure.memories.append(agent) }
+                if remembering.contains(agent), !erasure.memories.contains(agent) { erasure.memories.append(agent) }
                 try await forEach(own.map(\.path), atOnce: 16) {
                     try await self.service.sessions.clearSession(at: $0)
                 } then: {
@@ -83,13 +130,8 @@ package struct Erasures: CallerService {
             _ = try await self.actors.call(path, GateActor.Command.clear, as: Ignored.self)
         } then: {
         }
-        erasure.found = erasure.runs + erasure.sessions > 0 || !traces.isEmpty
-        if failure == nil, !erasure.found { try self.checkOwnerExists() }
-        do { try await self.service.auditLog.audit(erasure, isComplete: failure == nil) } catch {
-            failure = failure ?? error
-        }
+        erasure.found = erasure.found || erasure.runs + erasure.sessions > 0 || !traces.isEmpty
         if let failure { throw failure }
-        return erasure
     }
 
     /// An erasure under a misspelled owner must not look done. The subjects of JWTs are unknown.
@@ -111,7 +153,9 @@ package struct Erasures: CallerService {
     }
 
     /// Until none is left, since a run may start others while it is being canceled.
-    private func deleteRuns(of user: EndUser, in sessions: [SessionPath], _ erasure: inout Erasure) async throws {
+    private func deleteRuns(
+        of user: EndUser, in sessions: [SessionPath], andOf actors: Set<String>?, _ erasure: inout Erasure
+    ) async throws {
         var named = RunFilter()
         named.user = user.name
         let filters = [named] + sessions.map { RunFilter(agent: $0.agent, session: $0.name) }
@@ -123,7 +167,7 @@ package struct Erasures: CallerService {
         var others = Set<String>()
         var open = [String]()
         var backoff = PollBackoff(for: Self.erasureWaitMax)
-        defer { (erasure.runs, erasure.otherOwners) = (found.count, others.sorted()) }
+        defer { (erasure.runs, erasure.otherOwners) = (erasure.runs + found.count, others.sorted()) }
         for _ in 0..<Self.erasureRoundsMax {
             var ids = Set<String>()
             var runs = [(id: String, record: RunRecord)]()
@@ -142,6 +186,10 @@ package struct Erasures: CallerService {
             }
             for id in try await admin.search.ids(matching: copies) where !runs.contains(where: { $0.id == id }) {
                 if let record = try await admin.record(of: id) { runs.append((id, record)) }
+            }
+            if let actors {
+                let known = Set(runs.map(\.id))
+                runs += try await self.runsOfActors(actors, for: user.name).filter { !known.contains($0.id) }
             }
             guard !runs.isEmpty else { return }
             found.formUnion(runs.map(\.id))

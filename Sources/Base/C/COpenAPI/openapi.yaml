@@ -836,7 +836,7 @@ paths:
     delete:
       operationId: eraseUser
       tags: [Memory]
-      summary: "Erase an end user's runs, sessions, files and memory."
+      summary: "Erase an end user's actors, runs, sessions, files and memory."
       parameters: [{$ref: '#/components/parameters/Owner'}]
       responses:
         '200':
@@ -851,6 +851,7 @@ paths:
                   runs: {type: integer}
                   sessions: {type: integer}
                   memories: {type: array, items: {type: string}}
+                  actors: {type: integer}
                   found: {type: boolean, description: Whether the user had any data.}
                   other_owners: {type: array, items: {type: string}}
                   warnings: {type: array, items: {type: string}}
@@ -2127,7 +2128,7 @@ paths:
       responses: *actorPage
   /v1/actors/{path}:
     parameters:
-      - {name: path, in: path, required: true, schema: {type: string}, description: "The actor's path. For POST, `:retry` or `:skip` follows it."}
+      - {name: path, in: path, required: true, schema: {type: string}, description: "The actor's path. For POST, `:retry`, `:skip` or `:restore` follows it."}
     get:
       operationId: getOwnActorData
       tags: [Actors]
@@ -2152,13 +2153,13 @@ paths:
     post:
       operationId: unblockActor
       tags: [Actors]
-      summary: Cut off a turn or end a pause. With `:skip`, the message becomes a dead letter.
+      summary: Cut off a turn or end a pause. With `:skip`, the message becomes a dead letter. `:restore` undoes the latest migration instead.
       parameters:
         - {name: message, in: query, schema: {type: string}, description: 'The id of the message to skip. Without it, `:skip` gets 409 unless the actor is stuck.'}
       responses:
         '200':
           description: OK
-          content: {application/json: {schema: {type: object, required: [path, message_id], properties: {path: {type: string}, message_id: {type: string}}}}}
+          content: {application/json: {schema: {type: object, required: [path], properties: {path: {type: string}, message_id: {type: string}, version: {type: integer}, keys: {type: array, items: {type: string}}}}}}
         default: *error
   /v1/actor-types:
     get:

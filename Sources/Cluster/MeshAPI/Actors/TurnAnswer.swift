@@ -29,6 +29,8 @@ public struct TurnAnswer: Hashable, Sendable {
         public var trace: String?
         /// Set if this message returns an outcome. `body` is then the callback.
         fileprivate var outcome: Outcome?
+        /// The life that the outcome is for. Without an outcome, the message only closes that life's callback.
+        package var calledLife: ActorLife?
 
         public init(to path: ActorPath, _ body: [UInt8]) {
             self.path = path
@@ -64,6 +66,15 @@ public struct TurnAnswer: Hashable, Sendable {
         }
     }
 
+    /// What the turn is to its actor as a whole. It waits for the version gate.
+    package enum Life: Hashable, Sendable {
+        case goesOn
+        /// The turn has deleted the whole state.
+        case ends
+        /// With the earlier value of each key that it changes.
+        case migrates(replacing: [StateChange])
+    }
+
     /// Who asks and names no time waits so long.
     static let askLife: UInt64 = 30_000
     package static let waits: ClosedRange<UInt64> = 0...(366 * 86_400_000)
@@ -71,6 +82,7 @@ public struct TurnAnswer: Hashable, Sendable {
     public var reply: [UInt8]
     public var sendings: [Sending]
     public var timers: [Timer]
+    package var life = Life.goesOn
     public var notices: [Notice] = []
     /// Changes of the partition's own keys.
     public var partitionChanges: [StateChange] = []
@@ -98,6 +110,11 @@ extension TurnAnswer {
             letters: self.sendings.map { $0.letter(at: wall, trace: trace, using: &random) },
             timers: self.timers.map { $0.change(at: wall) }, events: self.notices.map { $0.encoded() })
         result.isDeferrable = self.isDeferrable
+        switch self.life {
+        case .goesOn: break
+        case .ends: result.endLife()
+        case .migrates(let replaced): result.migrate(saving: replaced)
+        }
         return result
     }
 }
@@ -117,7 +134,11 @@ extension TurnAnswer.Sending {
         if let outcome = self.outcome {
             var envelope = Envelope(callback: self.body, outcome: outcome, id: MessageID(using: &random), trace: trace)
             envelope.reference = self.reference
+            envelope.callbacks?.life = self.calledLife
             return Letter(self.path, envelope)
+        }
+        if let life = self.calledLife {
+            return Letter(self.path, Envelope(closingCallbackOf: life, id: MessageID(using: &random)))
         }
         let start = self.start?.wall(at: wall)
         let deadline = self.life.map { added(wall, $0) } ?? (self.asks ? added(start ?? wall, TurnAnswer.askLife) : nil)

@@ -15,6 +15,9 @@ public struct MethodSet: Hashable, Sendable {
     /// The names of the read-only methods, each in quotes.
     private let reads: [[UInt8]]
 
+    /// Its actors belong to end users, who can be erased.
+    public var isPersonal = false
+
     public init(reads: [String] = []) { self.reads = reads.map { Array("\"\($0)\"".utf8) } }
 
     /// A body that spells its method in another way counts as plain, which is only slower.

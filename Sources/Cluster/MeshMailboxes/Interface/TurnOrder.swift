@@ -95,7 +95,7 @@ public struct TurnReport: Hashable, Sendable {
         /// The turns that were ordered behind this one stay valid.
         public var letsLaterTurnsRun: Bool {
             switch self {
-            case .finished: true
+            case .finished(let result): !result.endsLife
             case .failed(let failure, _): failure == .refusal
             case .wantsCommit, .notBegun, .brokenOff: false
             }
@@ -117,6 +117,8 @@ public struct TurnReport: Hashable, Sendable {
 public struct TurnResult: Hashable, Sendable {
     public var reply: [UInt8]
     public var changes: [StateChange]
+    /// Of a large migration, which `changes` only names. They reach the leader ahead of the report.
+    var pieces: [[UInt8]] = []
     /// How many keys the actor has now.
     public var keys: Int
     public var letters: [Letter]

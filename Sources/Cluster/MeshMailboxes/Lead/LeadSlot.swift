@@ -171,6 +171,7 @@ final class LeadSlot {
     var unreadableUntil: Instant?
     /// Failures in a row, on whatever message.
     var failures = 0
+    @Indirect var preparation: TurnPreparation?
     /// A message has failed for good, and waits for room among the dead letters.
     @Indirect var unburied: (offset: MailboxOffset, error: MeshError, isUnheardError: Bool)?
     /// An operator wants another try of the message that the log has as unburied.

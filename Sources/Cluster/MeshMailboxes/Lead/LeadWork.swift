@@ -8,6 +8,7 @@ enum LeadWork: Sendable {
     indirect case grant(ActorPath, Grant)
     case failure(PendingFailure, MailboxTail.Waiting)
     indirect case release(Release)
+    indirect case tidy(ActorPath, Tidying)
     indirect case delivery(OutboxDelivery, Requester)
     indirect case acknowledge(OutboxAck)
     case session(Requester)
@@ -23,6 +24,7 @@ enum LeadWork: Sendable {
         switch self {
         case .enqueue(let arrival, _): arrival.byteCount + 128
         case .turn(let turn): turn.byteCount
+        case .tidy(_, let tidying): if case .timers(let names, _) = tidying { 1_024 + 130 * names.count } else { 1_024 }
         case .delivery(let delivery, _):
             delivery.delivery.letters.reduce(64) { $0 + $1.envelope.byteCount + 128 }
         case .erasure(let turn), .patch(let turn):
@@ -49,6 +51,7 @@ enum LeadWork: Sendable {
         case .grant(let path, _): path
         case .failure(let failure, _): failure.path
         case .release(let release): release.path
+        case .tidy: nil
         case .erasure(let turn), .patch(let turn): turn.path
         case .enqueue, .delivery, .acknowledge, .session, .timer, .deadLetters: nil
         }

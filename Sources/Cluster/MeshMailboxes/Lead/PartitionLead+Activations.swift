@@ -245,6 +245,7 @@ extension PartitionLead {
 
     private mutating func abandonRunning(of path: ActorPath, _ activation: Activation, into effects: inout Effects) {
         if let slot = self.slots[path] {
+            slot.preparation = nil
             self.endBacklog(of: slot)
             slot.timerLookup = nil
         }

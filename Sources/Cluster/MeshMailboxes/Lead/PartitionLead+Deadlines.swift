@@ -30,6 +30,10 @@ extension PartitionLead {
         }
         while let next = slot.tail.next(in: record) {
             guard let message = slot.tail.body(of: next) else { return next }
+            if self.isForEndedLife(message, in: record) {
+                guard self.dropCallback(message, at: path, over: state, at: context.now) else { return next }
+                continue
+            }
             guard message.envelope.message.isExpired(at: context.wall) else {
                 guard self.isHopeless(message, at: path, slot, record, in: context) else { return next }
                 let error = MeshError(

@@ -8,6 +8,7 @@ extension PartitionLead {
     mutating func dispatch(over state: PartitionState, in context: LeadContext, into effects: inout Effects) {
         guard self.isLeading else { return }
         self.recover(over: state)
+        self.advanceLives(over: state, in: context, into: &effects)
         self.capacity.wakeWaiting(into: &self.ring)
         var looks = 0
         while self.mayBeginTurns, self.capacity.allowsInlineTurn, looks < self.limits.actorsPerStep,
@@ -73,7 +74,7 @@ extension PartitionLead {
         slot.idleSince = nil
         switch slot.phase {
         case .dormant:
-            guard slot.unapplied == 0 else { return }
+            guard slot.unapplied == 0, !state.lifeFlags.endedTimers.contains(path) else { return }
             self.activate(path, over: state, in: context, into: &effects)
         case .live(let activation) where activation.kind != slot.kind || slot.mustRestart:
             // Its definition or its code has changed: the next turn is another activation's.

@@ -141,7 +141,10 @@ extension PartitionLead {
             return
         }
         let grant = Grant(host: self.host.node, boot: self.host.boot, expects: record?.token)
-        let changes = values.map { StateChange(key: PartitionKeys.stateKey(of: $0.key, path: path), value: nil) }
+        let keys = values.map { PartitionKeys.stateKey(of: $0.key, path: path) }
+        let changes =
+            self.kinds.supportsCurrentFormats
+            ? LifeChange.ending(stateKeys: keys) : keys.map { StateChange(key: $0, value: nil) }
         self.slots[path]?.unapplied += 1
         self.entries.gather(
             .erasure(

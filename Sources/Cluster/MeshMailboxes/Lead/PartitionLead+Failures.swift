@@ -137,9 +137,10 @@ extension PartitionLead {
             case .deadLetter, .unheardError, .keptDeadLetter, .expired: true
             }
         let outcome = Outcome.failed(failure.error)
+        let isBuried = failure.disposition == .keptDeadLetter
         let letter =
             isEnd && !failure.isUnheardError
-            ? self.reply(to: message.envelope, from: failure.path, outcome, isGivenUp: true) : nil
+            ? self.reply(to: message.envelope, from: failure.path, outcome, isGivenUp: true, isBuried: isBuried) : nil
         return Failure(
             path: failure.path, token: token,
             consumption: message.consumption(isEnd ? message.envelope.recorded(outcome) : nil),

@@ -68,11 +68,12 @@ extension PartitionLead {
         switch work {
         case .enqueue(let arrival, _):
             self.callers.mayTakeEffect(arrival.id)
-            return (work, .enqueue(arrival.enqueue))
+            return (work, .enqueue(self.command(of: arrival)))
         case .turn(let turn): return self.command(of: turn, in: number)
         case .grant(let path, let grant): return (work, .grant(path, grant))
         case .failure(let failure, let message): return (work, .fail(self.command(of: failure, message)))
         case .release(let release): return (work, .release(release))
+        case .tidy(let path, let tidying): return (work, .tidy(path, tidying))
         case .delivery(let delivery, _): return (work, .deliver(delivery.delivery))
         case .acknowledge(let ack): return (work, .outboxAck(ack))
         case .session: return (work, .openSession)
@@ -89,7 +90,7 @@ extension PartitionLead {
             guard case .arrival(let arrival) = pending.source else { return nil }
             self.slots[turn.path]?.unapplied -= 1
             self.slots[turn.path]?.enqueuing += 1
-            return (.enqueue(arrival, failure: nil), .enqueue(arrival.enqueue))
+            return (.enqueue(arrival, failure: nil), .enqueue(self.command(of: arrival)))
         }
         switch activation.standing {
         case .granted(let token), .proposed(let token): turn.fence = .token(token)
@@ -104,7 +105,15 @@ extension PartitionLead {
         var proposed = pending
         proposed.turn = turn
         guard case .arrival(let arrival) = pending.source else { return (.turn(proposed), .turn(turn)) }
-        return (.turn(proposed), .enqueueAndTurn(arrival.enqueue, outcome: pending.recorded, turn))
+        return (.turn(proposed), .enqueueAndTurn(self.command(of: arrival), outcome: pending.recorded, turn))
+    }
+
+    private func command(of arrival: Arrival) -> Enqueue {
+        var enqueue = arrival.enqueue
+        enqueue.isPersonal =
+            enqueue.bodyFingerprint != nil && self.slots[arrival.letter.path]?.kind.methods?.isPersonal == true
+            && self.kinds.supportsCurrentFormats
+        return enqueue
     }
 
     func activation(of turn: PendingTurn) -> Activation? {

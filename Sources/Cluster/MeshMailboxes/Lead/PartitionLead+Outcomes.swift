@@ -59,6 +59,8 @@ extension PartitionLead {
         case (.release(let release), .release):
             self.slots[release.path]?.unapplied -= 1
             self.ring.add(release.path, class: 1)
+            self.lookForRows(after: release, over: state, into: &effects)
+        case (.tidy(let path, let tidying), .release): self.tidied(tidying, of: path)
         case (.delivery(let delivery, let route), .delivery(let outcome)):
             self.taken(delivery, outcome, from: route, over: state, into: &effects)
         case (.acknowledge(let ack), .outboxAck):
@@ -160,7 +162,8 @@ extension PartitionLead {
             self.tellWatchers(of: path, into: &effects)
             if !applied.events.isEmpty { effects.put(.events(path, applied.events)) }
             if !pending.turn.outbox.isEmpty {
-                self.stepOutbox(.sent(pending.turn, applied.outbox), over: state, at: now, into: &effects)
+                let sent = pending.turn.sent(by: applied.sender)
+                self.stepOutbox(.sent(sent, applied.outbox), over: state, at: now, into: &effects)
             }
         case .refused(let refusal):
             // A turn that is not applied ends its activation: what it keeps in memory is not what is committed.
@@ -254,6 +257,7 @@ extension PartitionLead {
                 self.slots[failure.path]?.begun.remove(message.offset)
             }
         case .release: break
+        case .tidy(let path, let tidying): self.tidied(tidying, of: path)
         case .erasure(let turn): self.endErasure(of: turn.path, with: .refused(error), into: &effects)
         case .patch(let turn): self.endRepair(of: turn.path, with: .refused(error), into: &effects)
         case .delivery(let delivery, let route): self.later(delivery, to: route, into: &effects)

@@ -6,6 +6,7 @@ extension PartitionLead {
     mutating func reported(
         _ report: TurnReport, over state: PartitionState, in context: LeadContext, into effects: inout Effects
     ) {
+        if self.takePiece(report) { return self.hosts.step(.renewed, of: report.activation, at: context.now) }
         guard let path = self.activations[report.activation], let slot = self.slots[path],
             case .live(var activation) = slot.phase, slot.running.note(report)
         else { return }
@@ -36,6 +37,8 @@ extension PartitionLead {
             if !kind.isInline, running.unstored != nil, self.isFault(end, of: running.source, at: path, over: state) {
                 return self.storeCalls(of: path, slot)
             }
+            if self.prepares(running, at: path, slot, over: state, in: context, into: &effects) { return }
+            slot.preparation?.pieces[running.number] = nil
             slot.running.removeFirst()
             self.capacity.endTurn(isInline: kind.isInline, waking: &self.ring)
             let isValid = self.take(end, of: running, at: path, over: state, in: context, into: &effects)

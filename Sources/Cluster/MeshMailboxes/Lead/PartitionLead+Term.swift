@@ -132,6 +132,7 @@ extension PartitionLead {
         case .outbox(let read):
             self.stepOutbox(.read(read, answers.first ?? []), over: state, at: context.now, into: &effects)
         case .erasure(let path): self.readForErasure(of: path, number, answers, over: state, into: &effects)
+        case .life(let read): self.read(read, number, answers.first ?? [], over: state, in: context, into: &effects)
         case .timers:
             self.stepTimers(.read(answers.first ?? []), at: context.now, into: &effects)
         case .armed(let path): self.lookedUpTimers(of: path, number, answers, over: state, in: context, into: &effects)

@@ -15,6 +15,9 @@ extension PartitionLead {
                     .invalidResult, error, running.source, at: path, over: state, in: context, into: &effects)
                 // The host has already changed what it keeps of the actor.
                 self.endAfterTurns(of: path, into: &effects)
+            } else if result.endsLife {
+                self.commitLast(result, of: running.source, at: path, in: context, into: &effects)
+                return true
             } else {
                 self.commit(result, .reply(result.reply), of: running.source, at: path, in: context, into: &effects)
                 return true
@@ -146,6 +149,7 @@ extension PartitionLead {
             var envelope = letter.envelope
             envelope.message.sender = path.description
             envelope.replyTo = path
+            self.bindCallbacks(of: &envelope, to: slot.kind)
             return Letter(letter.path, envelope, notBefore: letter.notBefore)
         }
         if let reply = self.reply(to: envelope, from: path, outcome) { letters.append(reply) }
@@ -181,15 +185,21 @@ extension PartitionLead {
 
     /// To an actor that asked, the answer is a message like any other; one that told hears only that its message had no turn.
     mutating func reply(
-        to envelope: Envelope, from path: ActorPath, _ outcome: Outcome, isGivenUp: Bool = false
+        to envelope: Envelope, from path: ActorPath, _ outcome: Outcome, isGivenUp: Bool = false, isBuried: Bool = false
     ) -> Letter? {
         if let callbacks = envelope.callbacks {
             let call = if case .reply = outcome { callbacks.onReply } else { callbacks.onError }
-            guard envelope.isRequest, let call, let sender = envelope.replyTo else { return nil }
+            guard envelope.isRequest, let sender = envelope.replyTo else { return nil }
+            guard let call else {
+                // The replay of a dead letter may still call back.
+                guard let life = callbacks.life, callbacks.hasCall, !isBuried else { return nil }
+                return Letter(sender, Envelope(closingCallbackOf: life, id: MessageID(using: &self.random)))
+            }
             var answer = Envelope(
                 callback: call, outcome: outcome, id: MessageID(using: &self.random), sender: path.description,
                 trace: envelope.trace)
             (answer.priority, answer.inReplyTo) = (envelope.priority, envelope.message.id)
+            answer.callbacks?.life = callbacks.life
             return Letter(sender, answer)
         }
         guard envelope.kind == .ask || envelope.kind == .tell && isGivenUp, let asker = envelope.replyTo else {

@@ -55,6 +55,7 @@ public struct PartitionLead: GroupLead {
     var tailBytes = 0
     var activations: [ActivationID: ActorPath] = [:]
     var placements: [ActivationID: ActorPath] = [:]
+    var lives = LifeWork()
     var erasures: [ActorPath: Erasure] = [:]
     var repairs: [ActorPath: PendingRepair] = [:]
     var watched: Set<ActorPath> = []

@@ -12,6 +12,10 @@ public struct Callbacks: Hashable, Sendable {
     public var onError: [UInt8]?
     /// The sender is a run that waits as a client does, so a fault leaves no dead letter.
     public var senderWaits: Bool
+    /// The life of the actor that is called back. It waits for the version gate.
+    ///
+    /// A request with a life and without a call only hands the life to its receiver, which then owes the callback.
+    public var life: ActorLife?
 
     public init(onReply: [UInt8]? = nil, onError: [UInt8]? = nil, senderWaits: Bool = false) {
         self.onReply = onReply
@@ -19,8 +23,11 @@ public struct Callbacks: Hashable, Sendable {
         self.senderWaits = senderWaits
     }
 
+    var hasCall: Bool { self.onReply != nil || self.onError != nil }
+
     var encodedByteCount: Int {
         1 + (self.onReply.map { 4 + $0.count } ?? 0) + (self.onError.map { 4 + $0.count } ?? 0)
+            + (self.life == nil ? 0 : ActorLife.byteCount)
     }
 }
 
@@ -37,6 +44,13 @@ extension Envelope {
             self.init(Message(id: id, sender: sender, body: writer.bytes), kind: .failure, trace: trace)
             self.callbacks = Callbacks(onError: callback)
         }
+    }
+
+    /// Tells a life that a callback has ended with an outcome that it has no call for. It enters no mailbox.
+    public init(closingCallbackOf life: ActorLife, id: MessageID) {
+        self.init(Message(id: id, body: []), kind: .reply)
+        self.callbacks = Callbacks()
+        self.callbacks?.life = life
     }
 
     /// Nil unless this message returns an outcome to a callback.
@@ -64,14 +78,15 @@ extension Envelope {
     var byteCount: Int { self.message.byteCount + (self.callbacks?.encodedByteCount ?? 0) }
 }
 
-// Flags (1: on reply, 2: on error, 4: the sender waits), and then the callbacks that they name.
+// Flags (1: on reply, 2: on error, 4: the sender waits, 8: a life), and then the parts that they name.
 
 extension WireWriter {
     mutating func write(_ callbacks: Callbacks) {
         let (onReply, onError): (UInt8, UInt8) = (callbacks.onReply == nil ? 0 : 1, callbacks.onError == nil ? 0 : 2)
-        self.write(onReply | onError | (callbacks.senderWaits ? 4 : 0))
+        self.write(onReply | onError | (callbacks.senderWaits ? 4 : 0) | (callbacks.life == nil ? 0 : 8))
         if let call = callbacks.onReply { self.write(bytes: call) }
         if let call = callbacks.onError { self.write(bytes: call) }
+        callbacks.life?.write(to: &self)
     }
 }
 
@@ -79,9 +94,11 @@ extension WireReader {
     mutating func callbacks() throws(WireError) -> Callbacks {
         let start = self.offset
         let flags = try self.read(UInt8.self)
-        guard flags < 8 else { throw WireError(.invalidValue, at: start) }
-        return Callbacks(
+        guard flags < 16 else { throw WireError(.invalidValue, at: start) }
+        var callbacks = Callbacks(
             onReply: flags & 1 == 0 ? nil : try self.bytes(limit: Callbacks.bytesMax),
             onError: flags & 2 == 0 ? nil : try self.bytes(limit: Callbacks.bytesMax), senderWaits: flags & 4 != 0)
+        if flags & 8 != 0 { callbacks.life = try ActorLife.read(from: &self) }
+        return callbacks
     }
 }

@@ -112,6 +112,8 @@ public enum TurnOutcome: Hashable, Sendable {
         public var events: [[UInt8]]
         /// The ticks that its changes of timers have taken out of the mailbox.
         public var withdrawn: [MailboxOffset]
+        /// The life that the callbacks of its letters have got.
+        var sender: ActorLife?
 
         public init(
             token: FencingToken, version: UInt64, outbox: [OutboxNumber] = [], events: [[UInt8]] = [],

@@ -132,6 +132,10 @@ struct RecentOutcomes: Sendable {
         }
     }
 
+    mutating func replace(_ id: MessageID, with outcome: Outcome) {
+        if self.outcomes[id] != nil { self.outcomes[id] = outcome }
+    }
+
     private func room(for born: UInt64, at time: UInt64) -> Int {
         time - born < Self.youth ? self.bytesMax : self.bytesMax / 4
     }

@@ -14,6 +14,7 @@ public enum PartitionCommand: Hashable, Sendable {
     case enqueueAndTurn(Enqueue, outcome: Outcome?, Turn)
     case fail(Failure)
     case release(Release)
+    case tidy(ActorPath, Tidying)
     case deliver(Delivery)
     case outboxAck(OutboxAck)
     case openSession
@@ -60,6 +61,8 @@ public struct Enqueue: Hashable, Sendable {
     public var letter: Letter
     public var bodyFingerprint: Fingerprint?
     public var request: Request?
+    /// The actor belongs to an end user, whose erasure must find the stored reply. It waits for the version gate.
+    var isPersonal = false
 
     public init(_ letter: Letter, bodyFingerprint: Fingerprint? = nil, request: Request? = nil) {
         self.letter = letter

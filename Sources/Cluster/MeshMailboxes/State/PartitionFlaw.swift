@@ -51,6 +51,10 @@ public enum PartitionFlaw: String, Sendable, CaseIterable {
     case repetitionExpiresWithFirst
     /// A read-only method does not wait for the messages in the mailbox.
     case readOvertakesSends
+    /// The named timers of a destroyed actor stay armed.
+    case timersOutliveActor
+    /// A callback that waits behind the end of its life goes to the next one.
+    case callbackReachesNewLife
     /// A send is stored before the earlier calls that the log does not have yet.
     case sendOvertakesCalls
     /// The turns that were ordered behind a fault are committed.

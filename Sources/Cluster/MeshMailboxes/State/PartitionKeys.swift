@@ -36,6 +36,12 @@ public enum PartitionKeys {
         case inboxStream = 0x69  // i
         case deadLetter = 0x44  // D
         case deadLetterBody = 0x42  // B
+        /// See `LifeFlags`.
+        case lifeFlag = 0x4c  // L
+        /// An actor's ended lives, and the pieces of its migrations.
+        case aside = 0x4d  // M
+        /// The actor of an idempotency key, if that actor belongs to an end user.
+        case replyOwner = 0x4e  // N
     }
 
     public static let totals: [UInt8] = [Kind.totals.rawValue]

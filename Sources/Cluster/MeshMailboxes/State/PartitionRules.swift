@@ -8,6 +8,8 @@ public struct PartitionRules: Sendable {
     public var keyRetention: UInt64 = 24 * 3_600_000
     /// Log time, in milliseconds, after which a slot in use moves to a new page. Its page is kept longer by as much.
     public var slotRenewal: UInt64 = 3_600_000
+    /// Milliseconds for which the values are kept that a migration has replaced.
+    public var savedRetention: UInt64 = 30 * 86_400_000
     public var keysMax: UInt64 = 1 << 20
     /// Log time, in milliseconds, for which a session is remembered at least after its last use.
     public var sessionRetention: UInt64 = 3_600_000

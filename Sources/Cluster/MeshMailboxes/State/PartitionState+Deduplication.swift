@@ -121,6 +121,7 @@ extension PartitionState {
             return self.store(record, under: key)
         }
         self.buffer.delete(PartitionKeys.idempotencyKey(key))
+        self.forgetReplyOwner(of: key)
         self.totals.idempotencyKeys -= 1
         self.unlist(key, from: record.page, entry: &entry)
     }
@@ -155,6 +156,7 @@ extension PartitionState {
                 self.buffer.delete(PartitionKeys.idempotencyKey(key))
                 self.forgetLongReply(of: key)
                 self.slotMemory.forget(key)
+                self.forgetReplyOwner(of: key)
             }
             self.buffer.delete(PartitionKeys.keyPage(self.totals.firstKeyPage))
             self.totals.idempotencyKeys -= UInt64(page.keys.count)

@@ -11,6 +11,7 @@ extension PartitionState {
         if let key = message.idempotency, let refusal = self.claim(key, for: enqueue, of: &entry) {
             return (refusal, nil)
         }
+        if enqueue.isPersonal { self.noteReplyOwner(of: enqueue.letter) }
         switch self.post(enqueue.letter, of: &entry) {
         case .queued(let offset, nil): return (.accepted(offset), nil)
         case .queued(let offset, let byteCount?):

@@ -93,6 +93,8 @@ extension PartitionState {
         let record = DeadLetterRecord(
             path: failure.path, id: envelope.message.id, sender: envelope.message.sender, reason: failure.reason,
             failures: failures, wallClock: wallClock, byteCount: UInt64(body.count), quota: quota)
+        // A replay must still find the life.
+        self.countCallbacks(1, of: envelope.calledLife, at: failure.path)
         self.totals.nextDeadLetter += 1
         self.deadLetters.append(record, as: number)
         self.buffer.put(PartitionKeys.deadLetter(number), record.encoded(), isNew: true)
@@ -124,6 +126,7 @@ extension PartitionState {
                 preconditionFailure("dead letter \(number) has no body")
             }
             guard envelope.isReplayable else { return false }
+            self.countCallbacks(-1, of: envelope.calledLife, at: path)
             envelope.message.deadline = nil
             if envelope.callbacks == nil {
                 envelope.replyTo = nil

@@ -6,7 +6,7 @@ extension PartitionState {
     /// All but the values under these keys is on the disk only.
     public static var resident: [[UInt8]] {
         [PartitionKeys.Kind.totals, .busyActor, .session, .outboxStream, .inboxStream, .deadLetter, .longReplyIndex]
-            .map { [$0.rawValue] }
+            .map { [$0.rawValue] } + [[PartitionKeys.Kind.lifeFlag.rawValue]]
     }
 
     public mutating func missing(for entries: [LogEntry]) -> [[UInt8]] {
@@ -97,6 +97,10 @@ extension PartitionState {
             let number = try key.number()
             guard number < self.totals.nextDeadLetter else { throw WireError(.invalidValue, at: 1) }
             self.deadLetters.append(record, as: number)
+        case (.lifeFlag, _?): try self.lifeFlags.learn(key)
+        case (.aside, let value?):
+            try PartitionKeys.checkAside(value, under: key)
+            self.buffer.learn(key, value)
         case (.longReplyIndex, let value?):
             let number = try key.number()
             self.longReplies.append(try LongReplyTable.Entry(decoding: value), as: number)
@@ -219,11 +223,16 @@ private struct Needs {
             }
             self.add(failure.outbox)
         case .release(let release): self.add(release.path)
+        case .tidy(let path, let tidying):
+            self.add(path)
+            guard case .timers(let names, _) = tidying else { break }
+            for name in names { self.add(PartitionKeys.timer(path, .named(name))) }
         case .deliver(let delivery): for letter in delivery.letters { self.add(letter) }
         case .outboxAck, .openSession, .deadLetters(.purge): break
         case .timerFired(let fired):
             self.add(fired.path)
             self.add(PartitionKeys.timer(fired.path, fired.timer))
+            if fired.timer == .savedExpiry { self.add(PartitionKeys.pieceIndex(of: fired.path)) }
         case .deadLetters(.replay(let path, let numbers)):
             self.add(path)
             for number in numbers { self.add(PartitionKeys.deadLetterBody(number)) }
@@ -244,6 +253,7 @@ private struct Needs {
 
     private mutating func add(_ letter: Letter) {
         self.add(letter.path)
+        if let life = letter.envelope.calledLife { self.add(PartitionKeys.endedLife(life, of: letter.path)) }
         guard letter.notBefore != nil else { return }
         self.add(PartitionKeys.timer(letter.path, .delayed(letter.envelope.message.id)))
     }
@@ -260,6 +270,7 @@ private struct Needs {
 
     private mutating func add(_ turn: Turn) {
         self.add(turn.path)
+        for key in turn.keysOfLife { self.add(key) }
         for consumption in turn.consumed { self.add(consumption) }
         if case .reads(let reads) = turn.basis {
             for read in reads { self.add(PartitionKeys.value(turn.path, read.key)) }

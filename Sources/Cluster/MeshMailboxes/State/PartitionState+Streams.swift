@@ -17,7 +17,9 @@ extension PartitionState {
     }
 
     private mutating func postFromActor(_ letter: Letter, of entry: inout AppliedEntry) {
-        guard case .queued(_, let byteCount?) = self.post(letter, of: &entry) else { return }
+        guard self.receiveCallback(letter), case .queued(_, let byteCount?) = self.post(letter, of: &entry) else {
+            return
+        }
         entry.queued[entry.queued.count - 1].body = (letter.envelope, UInt32(byteCount))
     }
 

@@ -15,7 +15,12 @@ extension PartitionState {
             if let old, Schedule.haveSamePeriod(old.schedule, schedule) { return nil }
         }
         if self.rules.planted(.canceledTickKept) { return nil }
-        guard let tick, self.actors[path].hasRoomForGap else { return nil }
+        return tick.flatMap { self.withdraw($0, of: path) }
+    }
+
+    /// Takes a tick out of the mailbox, and returns where it was.
+    mutating func withdraw(_ tick: WaitingTicks.Tick, of path: ActorPath) -> MailboxOffset? {
+        guard self.actors[path].hasRoomForGap else { return nil }
         self.drop(Consumption(offset: tick.offset, byteCount: tick.byteCount, id: MessageID(high: 0, low: 0)), of: path)
         return tick.offset
     }
@@ -42,6 +47,11 @@ extension PartitionState {
     }
 
     mutating func fire(_ fired: TimerFired, of entry: inout AppliedEntry) -> TimerOutcome {
+        if fired.timer == .savedExpiry { return self.expireSaved(fired) }
+        if case .named = fired.timer, self.lifeFlags.endedTimers.contains(fired.path) {
+            self.discard(fired.timer, of: fired.path)
+            return .gone
+        }
         guard let record = self.timer(fired.timer, of: fired.path),
             record.occurrence == fired.occurrence || fired.effect == .discard
         else { return .gone }
@@ -68,6 +78,10 @@ extension PartitionState {
             self.arm(fired.timer, again, of: fired.path, entry: &entry)
         }
         return .fired
+    }
+
+    mutating func discard(_ timer: TimerID, of path: ActorPath) {
+        if let record = self.timer(timer, of: path) { self.disarm(timer, record, of: path) }
     }
 
     private func timer(_ timer: TimerID, of path: ActorPath) -> TimerRecord? {

@@ -31,14 +31,12 @@ extension PartitionState {
 
     mutating func release(_ release: Release) -> Bool {
         guard self.actors[release.path].token == release.token else { return false }
-        let floor = self.actors.change(release.path) { actor -> UInt64 in
+        self.actors.change(release.path) { actor in
             actor.holder = nil
-            guard !release.hasState, !actor.isBusy, actor.timerCount == 0, actor.life == nil else { return 0 }
-            let floor = actor.lanes.map(\.next).max() ?? 0
-            actor = ActorRecord()
-            return floor
+            let version = actor.version
+            if !release.hasState { actor.life?.statelessAt = version }
         }
-        self.totals.mailboxFloor = max(self.totals.mailboxFloor, floor)
+        if !release.hasState { self.forget(release.path) }
         return true
     }
 

@@ -19,6 +19,7 @@ public struct PartitionState: ReplicatedState {
     var inboxes: [Partition: InboxStream] = [:]
     var deadLetters = DeadLetterTable()
     var longReplies = LongReplyTable()
+    var lifeFlags = LifeFlags()
     var recent: RecentOutcomes
     var slotMemory: SlotMemory
     var buffer = WriteBuffer()
@@ -123,7 +124,7 @@ public struct PartitionState: ReplicatedState {
         switch command {
         case .enqueue(let enqueue): return .enqueue(self.enqueue(enqueue, of: &entry).outcome)
         case .grant(let path, let grant): return .grant(self.grant(grant, to: path, of: entry))
-        case .turn(let turn): return .turn(self.turn(turn, of: &entry))
+        case .turn(let turn): return .turn(self.turnOfLife(turn, of: &entry))
         case .enqueueAndTurn(let enqueue, let outcome, let turn):
             let (accepted, consumption) = self.enqueue(enqueue, of: &entry)
             guard var consumption else {
@@ -133,13 +134,16 @@ public struct PartitionState: ReplicatedState {
             consumption.outcome = outcome
             var turn = turn
             turn.consumed.append(consumption)
-            let applied = self.turn(turn, of: &entry)
+            let applied = self.turnOfLife(turn, of: &entry)
             if self.rules.planted(.messageGoesWithTurn), case .refused = applied {
                 self.drop(consumption, of: turn.path)
             }
             return .enqueueAndTurn(accepted, applied)
         case .fail(let failure): return self.fail(failure, of: &entry)
         case .release(let release): return .release(self.release(release))
+        case .tidy(let path, let tidying):
+            self.tidy(tidying, of: path)
+            return .release(true)
         case .deliver(let delivery): return .delivery(self.deliver(delivery, of: &entry))
         case .outboxAck(let ack): return .outboxAck(self.acknowledge(ack))
         case .openSession: return .session(self.openSession(of: entry))

@@ -27,12 +27,15 @@ struct WriteBuffer: Sendable {
     private var changes: [Change] = []
     private var places: [ByteKey: Int] = [:]
     private var learned: [ByteKey: [UInt8]?] = [:]
+    /// Prefixes of keys whose deletion goes to the disk ahead of the changes.
+    private var deletedPrefixes: [[UInt8]] = []
     /// About as much as all changes take, those of one key again and again included.
     private(set) var byteCount = 0
 
     /// What is under a key after the commands so far. Whatever may be asked was named by `missing`.
     subscript(key: [UInt8]) -> [UInt8]? {
         if let place = self.places[ByteKey(key)] { return self.changes[place].value }
+        if self.isDeleted(key) { return nil }
         guard let value = self.learned[ByteKey(key)] else {
             preconditionFailure("nothing was learned of \(key), which an entry needs")
         }
@@ -50,7 +53,10 @@ struct WriteBuffer: Sendable {
     /// What the disk holds is older than a change that waits.
     func knows(_ key: [UInt8]) -> Bool {
         self.places.index(forKey: ByteKey(key)) != nil || self.learned.index(forKey: ByteKey(key)) != nil
+            || self.isDeleted(key)
     }
+
+    private func isDeleted(_ key: [UInt8]) -> Bool { self.deletedPrefixes.contains { key.starts(with: $0) } }
 
     mutating func forgetLearned() { self.learned.removeAll(keepingCapacity: true) }
 
@@ -58,6 +64,15 @@ struct WriteBuffer: Sendable {
     mutating func put(_ key: [UInt8], _ value: [UInt8], isNew: Bool = false) { self.set(key, value, isNew: isNew) }
 
     mutating func delete(_ key: [UInt8]) { self.set(key, nil, isNew: false) }
+
+    /// Deletes all keys with a prefix. It costs the same for any number of stored keys: compaction removes them later.
+    mutating func deleteAll(_ prefix: [UInt8]) {
+        for place in self.changes.indices where self.changes[place].key.starts(with: prefix) {
+            (self.changes[place].value, self.changes[place].isNew) = (nil, true)
+        }
+        self.deletedPrefixes.append(prefix)
+        self.byteCount += prefix.count
+    }
 
     private mutating func set(_ key: [UInt8], _ value: [UInt8]?, isNew: Bool) {
         self.byteCount += key.count + (value?.count ?? 0)
@@ -71,6 +86,7 @@ struct WriteBuffer: Sendable {
 
     /// Empties it into the batch.
     mutating func drain(into batch: inout StateBatch) {
+        for prefix in exchange(&self.deletedPrefixes, with: []) { batch.deletePrefix(prefix) }
         for change in self.changes {
             if let value = change.value {
                 batch.put(change.key, value)

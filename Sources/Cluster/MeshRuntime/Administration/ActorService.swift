@@ -9,6 +9,8 @@ struct ActorService: MeshService {
         case list(partition: UInt16, prefix: String, after: String)
         case records(path: String, after: String?)
         case erase(path: String)
+        case eraseTraces(path: String, replies: [String])
+        case restore(path: String)
         case restart(revisions: Set<UInt64>, endsActivations: Bool)
         case page(ActorQuery, limit: Int)
         case census
@@ -53,6 +55,8 @@ struct ActorService: MeshService {
             let page = try ActorRecords(of: path, after: after)
             return try page.json(of: await node.readAsLeader(page.reads, of: node.partition(of: path)))
         case .erase(let path): try await node.erase(ActorPath(path))
+        case .eraseTraces(let path, let replies): try await node.eraseTraces(of: ActorPath(path), replies: replies)
+        case .restore(let path): return JSON.encode(try await node.restore(ActorPath(path)))
         case .restart(let revisions, let endsActivations): node.restart(revisions, endingActivations: endsActivations)
         case .page(let query, let limit):
             let deadline = MonotonicClock.now + Self.scanTime

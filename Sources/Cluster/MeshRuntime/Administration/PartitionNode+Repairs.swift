@@ -63,7 +63,7 @@ extension PartitionNode {
     }
 
     /// The version and all values, as of one moment.
-    private func stored(_ path: ActorPath, bytesMax: Int) async throws -> (version: UInt64, values: [StorageEntry]) {
+    func stored(_ path: ActorPath, bytesMax: Int) async throws -> (version: UInt64, values: [StorageEntry]) {
         let prefix = PartitionKeys.values(of: path)
         let range = StateRead.range(prefix: prefix, start: prefix, limit: 2 * ActorState.keysMax, bytesMax: bytesMax)
         let lists = try await self.readAsLeader(
@@ -106,12 +106,7 @@ extension PartitionNode {
         }
         for key in patch.delete { state[key] = nil }
         for (key, value) in patch.set { state[key] = value.bytes }
-        guard state.count <= ActorState.keysMax, state.excess(at: path) == nil else {
-            throw MeshError(
-                .tooLarge,
-                "the state of \(path) would have more than \(ActorState.keysMax) keys or "
-                    + Human.bytes(LeadLimits().stateBytesMax))
-        }
+        try state.checkFits(at: path)
         let changes = state.takeChanges()
         try await self.repair(path, by: .patch(changes, version: version))
         return version + 1
@@ -153,7 +148,7 @@ extension PartitionNode {
             .conflict, "no message waits at \(path)", hint: "'meshnode actors --stuck' lists those that are stuck")
     }
 
-    private func repair(_ path: ActorPath, by repair: ActorRepair) async throws {
+    func repair(_ path: ActorPath, by repair: ActorRepair) async throws {
         do {
             try await self.operate(on: path, expecting: .repaired) { .repair(path, repair, $0) }
         } catch var error as MeshError where error.code == .unavailable {

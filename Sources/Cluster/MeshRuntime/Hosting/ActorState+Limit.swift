@@ -8,6 +8,14 @@ extension ActorState {
     /// An upper bound of what storage adds to each value, apart from the path.
     private static let bytesPerKey = 32
 
+    /// Throws if an operator's changes have made it too large.
+    func checkFits(at path: ActorPath) throws(MeshError) {
+        guard self.count > Self.keysMax || self.excess(at: path) != nil else { return }
+        throw MeshError(
+            .tooLarge, "the state of \(path) would have more than \(Self.keysMax) keys or " + Human.bytes(Self.bytesMax)
+        )
+    }
+
     /// The error of a turn that grew the state past what can be loaded again. A turn that shrinks it is always allowed.
     /// It must be asked before `takeChanges`.
     func excess(at path: ActorPath) -> MeshError? {

@@ -61,8 +61,8 @@ final class Hosting: Sendable {
     }
 
     func send(_ frame: HostFrame, of group: GroupID, to node: NodeID) {
-        guard node != self.local else { return self.received(frame, of: group, from: node) }
-        self.transmit([frame], of: group, to: node)
+        guard node == self.local else { return self.transmit(frame.withPieces, of: group, to: node) }
+        for frame in frame.withPieces { self.received(frame, of: group, from: node) }
     }
 
     /// What is lost is asked for again by the leader.

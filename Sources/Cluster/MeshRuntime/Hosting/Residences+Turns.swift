@@ -192,6 +192,7 @@ extension Residences.TurnEnd {
         switch self {
         // After an invalid result, the handler believes that a turn has committed which has not.
         case .report(.failed(let failure, _)): [.crashed, .timeout, .hostLost, .invalidResult].contains(failure)
+        case .report(.finished(let result)): result.endsLife
         case .report(.brokenOff): true
         case .report: false
         case .gone: true

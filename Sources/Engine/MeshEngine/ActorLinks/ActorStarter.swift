@@ -34,12 +34,14 @@ struct ActorStarter: SharedHandler {
 
     func handle(_ envelope: Envelope, path: ActorPath, state: inout ActorState) async throws(TurnFailure) -> TurnAnswer
     {
-        guard let request = TurnStart(body: envelope.message.body) else {
+        guard var request = TurnStart(body: envelope.message.body) else {
             throw .refused(MeshError(.invalidArgument, "\(path) takes the starts of turns only", accepted: .yes))
         }
+        request.life = request.life ?? envelope.callbacks?.life?.description
         let refusal: AgentError?
         do {
             refusal = try await withTimeout(request.tries == 0 ? Self.timeouts.first : Self.timeouts.later) {
+                [request] in
                 try await self.start(request, trace: envelope.trace)
             }
         } catch {
@@ -67,6 +69,7 @@ struct ActorStarter: SharedHandler {
         if let note = request.exact, self.engine.readsNotes(request.agent) {
             start.variables[InputNote.key] = try? JSON.decode(JSONValue.self, from: Array(note.utf8))
         }
+        start.user = request.user.map(EndUser.shortened)
         (start.id, start.identity) = (request.run, request.run)
         (start.actor, start.callbacks) = (request.actor, request.callbacks)
         if !trace.isEmpty { start.callbacks?.trace = trace }
@@ -127,12 +130,14 @@ extension Caller {
 
 extension TurnStart {
     /// SDKs compute the same id (docs/reference/worker-protocol.md).
-    fileprivate var run: String {
+    var run: String {
         SHA256.digest(of: ["actor-run", self.actor, self.message, String(self.index)].map { Array($0.utf8) })
     }
 
     fileprivate var callbacks: RunCallbacks? {
         guard self.onReply != nil || self.onError != nil else { return nil }
-        return RunCallbacks(actor: self.actor, run: self.run, onReply: self.onReply, onError: self.onError)
+        var callbacks = RunCallbacks(actor: self.actor, run: self.run, onReply: self.onReply, onError: self.onError)
+        callbacks.life = self.life
+        return callbacks
     }
 }

@@ -31,6 +31,7 @@ extension WorkerRegistry {
         do { path = try PathPattern(declared.path) } catch {
             throw MeshError(.invalidArgument, "the path of the actor \(name): \(error)")
         }
+        if let user = contract.user { _ = try UserTemplate(user, over: path) }
         let key = self.key(ofActor: name, at: path, worker: worker, in: namespace)
         var spec = WorkerActorSpec(name: declared.name, worker: worker ?? self.owner(of: key))
         spec.namespace = namespace ?? self.mesh.definition(named: key)?.team

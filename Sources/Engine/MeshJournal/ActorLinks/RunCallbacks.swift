@@ -18,6 +18,8 @@ package struct RunCallbacks: Codable, Sendable {
     package var onError: String?
     /// That of the turn that has started the run.
     package var trace: String?
+    /// The actor's life, as an `ActorLife` writes it. Nil from 0.7.0.
+    package var life: String?
 
     package init(actor: String, run: String, onReply: String? = nil, onError: String? = nil, trace: String? = nil) {
         self.actor = actor
@@ -27,7 +29,7 @@ package struct RunCallbacks: Codable, Sendable {
         self.trace = trace
     }
 
-    private enum CodingKeys: String, CodingKey { case actor, run, onReply, onError, trace }
+    private enum CodingKeys: String, CodingKey { case actor, run, onReply, onError, trace, life }
 
     /// In the form of a refusal, so that the actor gets the run's own code.
     package func failure(_ error: AgentError) -> MeshError {

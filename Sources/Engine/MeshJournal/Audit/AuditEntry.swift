@@ -47,6 +47,7 @@ public struct AuditEntry: Codable, Sendable {
         case actorErased = "actor.erased"
         case actorRestarted = "actor.restarted"
         case actorPatched = "actor.patched"
+        case actorRestored = "actor.restored"
         case actorRetried = "actor.retried"
         case actorSkipped = "actor.skipped"
         case actorPinned = "actor.pinned"

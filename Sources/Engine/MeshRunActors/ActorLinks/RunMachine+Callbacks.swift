@@ -1,11 +1,12 @@
 package import MeshAPI
 internal import MeshCore
 package import MeshJournal
+internal import MeshMailboxes
 internal import MeshRuns
 package import MeshStore
 
 extension RunCallbacks {
-    /// Sends nothing if the actor has no callback for this outcome.
+    /// If the actor has no callback for this outcome, only its life learns that the callback has ended.
     ///
     /// A `reference` is the id of a run whose output does not fit into the message.
     package func send(_ outcome: Result<RawJSON, AgentError>, reference: String = "", in turn: inout ActorTurn) {
@@ -15,8 +16,11 @@ extension RunCallbacks {
         case .success(let output): (call, sent) = (self.onReply, .reply(output.bytes))
         case .failure(let error): (call, sent) = (self.onError, .failed(self.failure(error)))
         }
-        guard let call else { return }
-        var sending = TurnAnswer.Sending(callback: Array(call.utf8), outcome: sent, to: path)
+        guard call != nil || self.life != nil else { return }
+        var sending =
+            call.map { TurnAnswer.Sending(callback: Array($0.utf8), outcome: sent, to: path) }
+            ?? TurnAnswer.Sending(to: path, [])
+        sending.calledLife = self.life.flatMap(ActorLife.init)
         sending.trace = self.trace
         sending.reference = reference
         turn.answer.sendings.append(sending)
@@ -40,7 +44,10 @@ extension RunMachine {
             callbacks?.send(.failure(end.error ?? canceled), in: &self.turn)
             return
         }
-        guard let callbacks, callbacks.onReply != nil else { return self.turn.release(end.parentBlob) }
+        guard let callbacks, callbacks.onReply != nil else {
+            callbacks?.send(.success(.null), in: &self.turn)
+            return self.turn.release(end.parentBlob)
+        }
         guard let blob = end.parentBlob else { return callbacks.send(.success(end.output ?? .null), in: &self.turn) }
         guard blob.size > RunCallbacks.outputBytesMax else {
             self.turn.claim(blob)

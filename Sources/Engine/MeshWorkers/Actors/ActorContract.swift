@@ -45,6 +45,8 @@ public struct ActorContract: Codable, Hashable, Sendable {
 
     public var description: String?
     public var version: String?
+    /// See `UserTemplate`.
+    package var user: String?
     public var methods: [Method]?
     public var stateSchema: JSONValue?
     public var watchable: Bool?
@@ -82,7 +84,11 @@ public struct ActorContract: Codable, Hashable, Sendable {
     }
 
     var reads: [String]? { self.methods?.filter { $0.readonly == true }.map(\.name) }
-    var methodSet: MethodSet? { self.reads.map(MethodSet.init) }
+    var methodSet: MethodSet? {
+        var methods = self.reads.map(MethodSet.init)
+        methods?.isPersonal = self.user != nil
+        return methods
+    }
 
     public func check(of actor: String) throws(MeshError) {
         guard let complaint = self.complaint else { return }
@@ -94,6 +100,7 @@ public struct ActorContract: Codable, Hashable, Sendable {
         if let name = names.first(where: { !Self.isMethodName($0) }) {
             return "the method '\(name.prefix(64))' needs a name of up to 64 ASCII letters, digits and '_'"
         }
+        if self.user != nil, self.methods == nil { return "only a class with methods can name its user" }
         if Set(names).count < names.count { return "two methods have the same name" }
         if names.count > Self.methodsMax { return "it has more than \(Self.methodsMax) methods" }
         if !(1...128).contains(self.version?.utf8.count ?? 1) { return "its version must have 1 to 128 bytes" }
@@ -109,6 +116,7 @@ public struct ActorContract: Codable, Hashable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case description, version, methods, watchable, retry, migrates
         case isRollbackSafe = "safe_rollback"
+        case user
         case stateSchema = "state_schema"
         case timeoutMilliseconds = "timeout_ms"
     }

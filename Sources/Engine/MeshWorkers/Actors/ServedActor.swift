@@ -10,6 +10,8 @@ final class ServedActor: Sendable {
     let anyWorker: ActorRoute
     /// Nil for an actor without methods.
     let methods: MethodSet?
+    /// Nil unless its actors belong to end users.
+    let userTemplate: UserTemplate?
 
     init?(_ definition: ActorDefinition) {
         guard let spec = WorkerActorSpec(definition) else { return nil }
@@ -17,6 +19,7 @@ final class ServedActor: Sendable {
         self.spec = spec
         self.anyWorker = ActorRoute(to: spec, at: definition.path)
         self.methods = spec.contract?.methodSet
+        self.userTemplate = definition.userTemplate
     }
 
     /// Whether a definition of another name has the path now, as after a class was renamed.
@@ -97,9 +100,13 @@ final class ServedActor: Sendable {
         }
         if let starts = answer.starts {
             let origin = TurnStarts.Origin(message: order.envelope.message.id, key: answer.key)
-            turn.sendings += try TurnStarts.sendings(starts, of: origin, at: order.path)
+            turn.sendings += try TurnStarts.sendings(
+                starts, of: self.completing(origin, at: order.path, hub: hub), at: order.path)
         }
         guard order.isRead else { return turn }
+        guard !answer.destroys else {
+            throw .invalidAnswer("a read-only method of \(order.path) destroyed it", hint: "remove 'readonly' from it")
+        }
         // Only code that knows the method as read-only keeps the method's own writes out of a migration.
         let onlyMigrates =
             answer.changes.isEmpty

@@ -6,6 +6,11 @@ internal import MeshMailboxes
 enum TurnStarts {
     struct Origin {
         var message: MessageID
+        /// The actor's end user.
+        var user: String?
+        /// The mesh is past the version gate.
+        var takesUsers = true
+        var observer: (@Sendable (TurnStart) -> Void)?
         /// Nil for the admin token.
         var key: WorkerKey?
     }
@@ -25,10 +30,16 @@ enum TurnStarts {
         guard let starter = try? ActorPath("/meshnode/starter/\(number)") else { preconditionFailure("not a path") }
         var sendings: [TurnAnswer.Sending] = []
         for (index, place) in places.enumerated() {
+            var start: TurnStart
             do throws(JSONFields.Mistake) {
-                let start = try TurnStart(Array(list[place]), at: index, of: origin, by: path)
-                sendings.append(TurnAnswer.Sending(to: starter, start.body))
+                start = try TurnStart(Array(list[place]), at: index, of: origin, by: path)
             } catch { throw .invalidAnswer("\(error)") }
+            start.user = start.user ?? origin.user
+            guard start.user == nil || origin.takesUsers else { throw .beforeGate("name a run's user") }
+            origin.observer?(start)
+            sendings.append(TurnAnswer.Sending(to: starter, start.body))
+            // The leader adds the actor's life, and the starter hands that to the run.
+            if start.onReply != nil || start.onError != nil { sendings[index].callbacks = Callbacks() }
         }
         return sendings
     }
@@ -45,6 +56,10 @@ package struct TurnStart: Codable, Sendable {
     package var session: String?
     package var onReply: String?
     package var onError: String?
+    /// The life that its callbacks are for, as an `ActorLife` writes it. The starter sets it.
+    package var life: String?
+    /// The run's end user.
+    package var user: String?
     /// The note of the input, as JSON.
     package var exact: String?
     /// How often the starter has put it off.
@@ -53,6 +68,7 @@ package struct TurnStart: Codable, Sendable {
     package var input: [UInt8] = []
 
     private enum CodingKeys: String, CodingKey {
+        case life, user
         case actor, message, index, key, agent, session, onReply, onError, tries, exact
     }
 
@@ -78,6 +94,8 @@ package struct TurnStart: Codable, Sendable {
         self.key = origin.key
         self.agent = agent
         self.session = try fields.string("session", bytesMax: 1_024)
+        self.user = try fields.string("user", bytesMax: 256)
+        guard self.user != "" else { throw JSONFields.Mistake("user of \(name) is empty") }
         self.input = fields.value("input") ?? Array("null".utf8)
         self.exact = fields.value("exact").map { String(decoding: $0, as: UTF8.self) }
         let callbacks = try fields.callbacks(of: name)

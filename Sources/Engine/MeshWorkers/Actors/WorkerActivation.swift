@@ -262,8 +262,10 @@ struct WorkerActivation: Sendable {
             // An older worker beside a newer one keeps the rules that its code was written for.
             let retry = code?.isTransactional == true ? self.actor.definition.retry : nil
             let answer = try WorkerAnswer(frame, to: self.actor.visibleID(of: order, in: code), retry: retry)
-            let turn = try self.actor.permittedTurn(of: answer, to: order, in: code, hub: self.hub)
-            for (key, value) in answer.changes { self.state[key] = value }
+            var turn = try self.actor.permittedTurn(of: answer, to: order, in: code, hub: self.hub)
+            try answer.apply(to: &self.state, in: &turn, hasLives: self.hub.mesh.supports(.currentFormats))
+            // Its pieces count as turns, so the actor's version does not show whether a migration was committed.
+            if case .migrates = turn.life, !order.isRead { self.firstVersion = self.firstVersion ?? .max }
             if self.firstVersion == nil, !order.isRead, code?.methods != nil {
                 // An order does not count the turns that were still running before it.
                 self.firstVersion = order.basis == .running ? .max : order.version

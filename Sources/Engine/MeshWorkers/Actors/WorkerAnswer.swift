@@ -11,6 +11,8 @@ struct WorkerAnswer {
     let changes: [(key: String, value: [UInt8]?)]
     /// The worker may send no message to a path below `/meshnode/`.
     let isRestricted: Bool
+    /// The turn ends the actor's life.
+    let destroys: Bool
     /// The worker's, if the answer starts runs.
     let key: WorkerKey?
 
@@ -28,6 +30,9 @@ struct WorkerAnswer {
             frame.bytes[$0].first == UInt8(ascii: "n") ? nil : Array(frame.bytes[$0])
         }
         self.changes = try Self.deletions(frame["delete"]) + Self.values(in: frame)
+        let destroy = members["destroy"].map { String(decoding: frame.bytes[$0], as: UTF8.self) } ?? "false"
+        guard ["true", "false", "null"].contains(destroy) else { throw Self.invalid("'destroy' is not true or false") }
+        self.destroys = destroy == "true"
         self.isRestricted = frame.members["restricted"] != nil
         let key = self.starts == nil ? nil : frame["caller"]
         self.key = key.flatMap { try? JSON.decode(WorkerKey.self, from: $0) }

@@ -44,6 +44,7 @@ public final class WorkerHub: Sendable {
         var queued: (@Sendable () -> [WorkerTarget: Int])?
         var oldCode = OldCode()
         var isCurrent: (@Sendable (ReleaseID) -> Bool)?
+        var startObserver: (@Sendable (TurnStart) -> Void)?
         var actorRouter = ActorRouter()
         /// By the name of the definition.
         var servedActors: [String: ServedActor] = [:]

@@ -143,6 +143,7 @@ struct ModelPartition {
             else { return .outboxAck(0) }
             self.acknowledged[ack.destination] = ack.through
             return .outboxAck(Int(ack.through - done))
+        case .tidy: return .release(true)
         case .openSession:
             guard self.sessions.count < self.rules.sessionsMax else { return .session(nil) }
             let id = SessionID(incarnation: self.incarnation, index: self.index, command: self.place)

@@ -42,6 +42,8 @@ import Testing
             .deliver(Delivery(source: Partition(index: 2), stream: 1, first: 4, letters: [full, letter(2)])),
             .outboxAck(OutboxAck(destination: Partition(index: 2), stream: 1, through: 3, bytesThrough: 4)),
             .openSession,
+            .tidy(path("/a"), .timers(["t", "u"], areLast: true)), .tidy(path("/a"), .record),
+            .tidy(path("/a"), .rows(of: ActorLife(incarnation: 1, index: 2, command: 3), version: 4)),
             .timerFired(TimerFired(path: path("/a"), timer: .delayed(id(4)), occurrence: 3, next: 4)),
             .timerFired(TimerFired(path: path("/a"), timer: .named("t"), occurrence: 3)),
             .timerFired(TimerFired(path: path("/a"), timer: .named("t"), occurrence: 3, next: 4, effect: .coalesce)),

@@ -42,6 +42,7 @@ extension ClusterSimulation {
         }
         if trouble == 4 { return .gone }
         if trouble == 5 { return .report(.failed(.postponed, MeshError(.unavailable, "no worker, as simulated"))) }
+        if Ledger.mortals.contains(ledger) { return .report(self.turn(ofMortal: order, &state)) }
         let wall = self.wall
         let end = self.ledgers.book.turn(order, of: ledger, &state, wall: wall, random: &self.random)
         guard trouble == 6, case .finished(var result) = end else { return .report(end) }
@@ -82,6 +83,7 @@ extension ClusterSimulation {
 
     /// The node or an operator ends activations now and then, also in the middle of a burst.
     mutating func disturb(_ ledger: Ledger) {
+        self.sendToMortals()
         guard self.now < self.scenario.healAt, self.random.below(128) == 0 else { return }
         let (group, choice) = (self.placement.partition(of: ledger.path).group, self.random.below(3))
         for process in self.hosts.compactMap(\.process) {
@@ -109,6 +111,7 @@ extension ClusterSimulation {
     }
 
     mutating func checkLedgers(in machines: [KeyValueStore?]) throws(WireError) {
+        try self.checkMortals(in: machines)
         var heads: [Int] = []
         for ledger in Ledger.all {
             let machine = machines[Int(self.placement.partition(of: ledger.path).index)]

@@ -9,7 +9,9 @@ internal import MeshMailboxes
 struct Ledger: Hashable, Sendable {
     static let all = (0..<6).map(Ledger.init(index:))
     static let headKey = "head"
-    private static let paths = all.map { knownPath("/ledger/\($0.index)") }
+    /// These keep no book; see `ClusterSimulation+Lives.swift`.
+    static let mortals = (6..<8).map(Ledger.init(index:))
+    private static let paths = (all + mortals).map { knownPath("/ledger/\($0.index)") }
 
     static let kind: ActorKind = {
         let backoff = Backoff(.exponential(thousandths: 2000), first: .milliseconds(20), max: .milliseconds(200))

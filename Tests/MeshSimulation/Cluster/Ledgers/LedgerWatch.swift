@@ -142,6 +142,7 @@ struct LedgerWatch: Sendable {
             }
             self.applied(turn, in: term)
         case .fail(let failure): try self.applied(failure, isCalm: isCalm)
+        case .tidy: break
         case .timerFired(let fired): self.ticking.insert(fired.path)
         case .grant, .release, .deliver, .outboxAck, .openSession, .deadLetters: break
         }

@@ -12,6 +12,7 @@ struct LeadQuestions: Sendable {
         /// The timers that a turn changes.
         case armed(ActorPath)
         case erasure(ActorPath)
+        case life(LifeWork.Read)
         case keys([RefusedRequest])
         /// The key of a call that may run before it is stored.
         case key(Letter)

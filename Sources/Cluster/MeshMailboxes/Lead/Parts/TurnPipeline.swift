@@ -33,6 +33,8 @@ struct TurnPipeline: Sendable {
 
     mutating func add(_ turn: Running) { self.turns.append(turn) }
 
+    func awaits(_ number: UInt64) -> Bool { self.turns.contains { $0.number == number && $0.end == nil } }
+
     /// Returns false for a report that is about no running turn, or that repeats one.
     mutating func note(_ report: TurnReport) -> Bool {
         guard let place = self.turns.firstIndex(where: { $0.number == report.number }), self.turns[place].end == nil

@@ -10,6 +10,7 @@ extension PartitionCommand {
         case enqueueAndTurn = 4
         case failure = 5
         case release = 6
+        case tidy = 27
         case delivery = 7
         case outboxAck = 8
         case openSession = 9
@@ -118,6 +119,10 @@ extension PartitionCommand {
             writer.write(release.path)
             writer.write(release.token)
             writer.write((release.hasState ? 1 : 0) as UInt8)
+        case .tidy(let path, let tidying):
+            writer.write(Kind.tidy.rawValue)
+            writer.write(path)
+            writer.write(tidying)
         case .deliver(let delivery):
             writer.write(Kind.delivery.rawValue)
             writer.write(delivery)
@@ -154,7 +159,7 @@ extension PartitionCommand {
 
 extension WireWriter {
     fileprivate mutating func write(_ enqueue: Enqueue) {
-        self.write((enqueue.request == nil ? 0 : 1) as UInt8)
+        self.write((enqueue.request == nil ? 0 : 1) | (enqueue.isPersonal ? 2 : 0) as UInt8)
         if let request = enqueue.request {
             self.write(request.session)
             self.write(request.number)
@@ -210,6 +215,7 @@ extension WireReader {
         case .release:
             return .release(
                 Release(path: try self.actorPath(), token: try self.fencingToken(), hasState: try self.flag()))
+        case .tidy: return .tidy(try self.actorPath(), try self.tidying())
         case .delivery: return .deliver(try self.delivery())
         case .outboxAck:
             return .outboxAck(
@@ -235,14 +241,18 @@ extension WireReader {
 
     private mutating func enqueue() throws(WireError) -> Enqueue {
         var request: Enqueue.Request?
-        if try self.flag() { request = Enqueue.Request(session: try self.sessionID(), number: try self.read()) }
+        let flags = try self.read(UInt8.self)
+        guard flags < 4 else { throw WireError(.invalidValue, at: self.offset - 1) }
+        if flags & 1 != 0 { request = Enqueue.Request(session: try self.sessionID(), number: try self.read()) }
         let start = self.offset
         let bodyFingerprint = try self.optionalFingerprint()
         let letter = try self.letter()
         guard (letter.envelope.message.idempotency == nil) == (bodyFingerprint == nil) else {
             throw WireError(.invalidValue, at: start)
         }
-        return Enqueue(letter, bodyFingerprint: bodyFingerprint, request: request)
+        var enqueue = Enqueue(letter, bodyFingerprint: bodyFingerprint, request: request)
+        enqueue.isPersonal = flags & 2 != 0
+        return enqueue
     }
 
     private mutating func enqueueAndTurn() throws(WireError) -> PartitionCommand {

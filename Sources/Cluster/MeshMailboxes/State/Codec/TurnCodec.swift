@@ -153,9 +153,9 @@ extension WireReader {
         return turn
     }
 
-    mutating func stateChanges() throws(WireError) -> [StateChange] {
+    mutating func stateChanges(limit: Int = Turn.changesMax) throws(WireError) -> [StateChange] {
         var changes: [StateChange] = []
-        for _ in 0..<(try self.count(limit: Turn.changesMax)) {
+        for _ in 0..<(try self.count(limit: limit)) {
             let key = try self.stateKey()
             let value = try self.flag() ? try self.bytes(limit: StateChange.valueBytesMax) : nil
             changes.append(StateChange(key: key, value: value))
