@@ -53,6 +53,10 @@ public enum PartitionFlaw: String, Sendable, CaseIterable {
     case readOvertakesSends
     /// A turn's read of rows does not wait until the turns before it are applied.
     case rowsReadEarly
+    /// The named timers of a destroyed actor stay armed.
+    case timersOutliveActor
+    /// A callback that waits behind the end of its life goes to the next one.
+    case callbackReachesNewLife
     /// A send is stored before the earlier calls that the log does not have yet.
     case sendOvertakesCalls
     /// The turns that were ordered behind a fault are committed.

@@ -197,6 +197,7 @@ extension Residences.TurnEnd {
         // After an invalid result, the handler believes that a turn has committed which has not.
         case .report(.failed(let failure, let error)):
             [.crashed, .timeout, .hostLost, .invalidResult].contains(failure) || error == .awaitsUpgrade
+        case .report(.finished(let result)): result.endsLife
         case .report(.brokenOff): true
         case .report: false
         case .gone: true

@@ -13,6 +13,7 @@ struct LeadQuestions: Sendable {
         case armed(ActorPath)
         case turnRead(StartedRead)
         case erasure(ActorPath)
+        case life(LifeWork.Read)
         case keys([RefusedRequest])
         /// The key of a call that may run before it is stored.
         case key(Letter)
