@@ -11,8 +11,9 @@ struct DigestQuestion: Sendable {
 extension Runtime {
     private static let verificationRounds = 10
     private static let verificationPause = Duration.milliseconds(300)
-    /// For one node to read the states of all of its replicas.
-    private static let verificationTimeout = Duration.seconds(30)
+    /// For one node to read the states of all of its replicas, which only its disk limits. The wait for a member ends
+    /// earlier if that fails.
+    private static let verificationTimeout = Duration.seconds(3_600)
 
     /// Compares what the replicas of each partition have on their disks. Those that have not applied the same are looked at
     /// again, for entries reach followers a moment after the leader.

@@ -68,6 +68,7 @@ public final class Runtime: Sendable {
             notify: services.notify
         ) { number, answer in requests.answered(number, by: nil, answer) }
         self.partitions = node
+        self.installed.install(MeshExtension(services: [ActorDataService(node: node)]))
         self.installed.install(
             MeshExtension(services: [ReplicaService(node: node), ActorService(node: node), self.catchUpService]))
         self.definitionTable.observe { [weak node] changes in

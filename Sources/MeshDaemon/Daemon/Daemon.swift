@@ -385,6 +385,7 @@ package struct Daemon: Sendable {
                 StateRoutes(self.runtime), AccessRoutes(agents, self.apiKeys),
                 A2ARoutes(agents, hasSnakeCase: self.configuration.a2aHasSnakeCase),
                 MCPRoutes(agents, version: Self.version), DashboardRoutes(agents),
+                ActorDataRoutes(self.runtime, workers.hub, self.runtime),
                 UsageRoutes(agents), AuditRoutes(agents), AGUIRoutes(agents),
                 ScheduleRoutes(definitions.schedules.service),
                 DraftRoutes(agents, service, audit: self.audit, decode: definitions.read),

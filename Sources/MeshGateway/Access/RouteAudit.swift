@@ -63,6 +63,7 @@ final class RouteAudit: Sendable {
         (.always(.actorPinned), "POST /v1/actor-types/{name}/pin"),
         (.unblocking, "POST /v1/actors/**"),
         (.message, "POST /v1/send/**, POST /v1/call/**"),
+        (.store(.dataWritten), "POST /v1/import"),
         (.always(.documentStored), "POST /v1/rag/ingest, PUT /v1/rag/pipelines/{name}/documents"),
         (.always(.documentDeleted), "DELETE /v1/rag/pipelines/{name}/documents"),
         (.store(.dataWritten), "PUT /v1/kv/**, PUT /v1/artifacts/**, PUT /v1/agents/{name}/files/**"),

@@ -23,6 +23,16 @@ package struct WatchRoutes: RouteGroup {
         self.actors = actors
     }
 
+    /// Adds what tells a client whether the state has the form of its code: `versions` and `unmigrated`.
+    private func withVersions(_ json: RawJSON, of event: StateEvent, at path: ActorPath) -> RawJSON {
+        guard let spec = self.mesh.allDefinitions.resolve(path)?.definition.flatMap(self.hub.spec) else { return json }
+        var json = json
+        if event.codeVersion != nil, let seen = spec.versions?.seen { json = json.adding("versions", seen) }
+        guard let version = spec.contract?.version else { return json }
+        let current = [version] + (spec.versions?.newer(than: version) ?? [])
+        return event.isUnmigrated(for: current) ? json.adding("unmigrated", true) : json
+    }
+
     package func register(in routes: inout Routes) {
         routes.add(.get, "/v1/watch/**", label: "watch", teams: .ownActor, access: .work) { request in
             let (path, caller) = (try ActorPath(request["**"]), request.caller)
@@ -54,7 +64,7 @@ package struct WatchRoutes: RouteGroup {
             guard (try? self.check(caller, mayWatch: path)) != nil else { return }
             guard let event else { continue }
             // An admin of the mesh can read the stored state anyway, and may write it back.
-            let json = event.json(showsSecrets: caller.isMeshAdmin)
+            let json = self.withVersions(event.json(showsSecrets: caller.isMeshAdmin), of: event, at: path)
             try await stream.send("state", id: String(event.version), json: json)
         }
     }

@@ -12,6 +12,8 @@ struct LineReader: ~Copyable {
     let isRepeatable: Bool
     /// Lines are handed out as soon as they come, and not only when there are as many as may be.
     private let isPrompt: Bool
+    /// The lines are messages, and it points out what is probably not meant as one.
+    var holdsMessages = true
     /// In UTF-8.
     private var rest: [UInt8]
     /// Read, but not a whole character yet, or too little to tell the encoding.
@@ -73,6 +75,7 @@ struct LineReader: ~Copyable {
             self.rest.removeFirst(TextEncoding.byteOrderMark.count)
         }
         if self.isAtEnd, !self.rest.contains(0x0A) { self.rest = self.rest.map { $0 == 0x0D ? 0x0A : $0 } }
+        guard self.holdsMessages else { return }
         let lines = self.rest.split(separator: 0x0A, maxSplits: 2).map { $0.filter { $0 > 0x20 } }.filter {
             !$0.isEmpty
         }
@@ -107,7 +110,7 @@ struct LineReader: ~Copyable {
             let mark = line.starts(with: TextEncoding.byteOrderMark) ? TextEncoding.byteOrderMark.count : 0
             if line.dropFirst(mark).contains(where: { $0 != 0x0A && $0 != 0x0D }) {
                 count += 1
-                self.warnOfMix(line.dropFirst(mark))
+                if self.holdsMessages { self.warnOfMix(line.dropFirst(mark)) }
             }
             self.linesBefore += 1
             end = lineEnd
@@ -117,7 +120,7 @@ struct LineReader: ~Copyable {
             if self.rest.isEmpty { return ([], 0) }
             throw CommandFailure(
                 "line \(self.linesBefore + 1) of \(self.name) has more than \(self.bytesMax) bytes",
-                hint: "send it as a single message, without --lines", status: .usage)
+                hint: self.holdsMessages ? "send it as a single message, without --lines" : "", status: .usage)
         }
         let lines = Array(self.rest[..<end])
         self.rest.removeFirst(end)

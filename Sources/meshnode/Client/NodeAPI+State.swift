@@ -8,6 +8,7 @@ extension NodeAPI {
         /// JSON objects, as the node wrote them.
         var records: [[UInt8]]
         var next: String?
+        var version: UInt64?
     }
 
     private static let erasuresAtOnce = 8
@@ -39,13 +40,27 @@ extension NodeAPI {
     }
 
     func records(of path: String, after: String?) async throws -> RecordPage {
-        let json = try await self.request("GET", "/v1/state" + path + query(["after": after])).body
-        guard let members = jsonMembers(of: json), let list = members["records"].map({ Array(json[$0]) }),
+        try await self.page("records", at: "/v1/state" + path + query(["after": after]))
+    }
+
+    func tables(of path: String) async throws -> [String] {
+        try await self.decoded([String: [String]].self, "/v1/tables" + path).value["tables"] ?? []
+    }
+
+    func rows(of path: String, table: String, after: String?, limit: Int) async throws -> RecordPage {
+        try await self.page(
+            "rows", at: "/v1/tables" + path + query(["table": table, "after": after, "limit": String(limit)]))
+    }
+
+    private func page(_ name: String, at target: String) async throws -> RecordPage {
+        let json = try await self.request("GET", target).body
+        guard let members = jsonMembers(of: json), let list = members[name].map({ Array(json[$0]) }),
             let records = jsonElements(of: list)
         else { throw CommandFailure("this version cannot read the response from \(self.address.description)") }
         return RecordPage(
             json: json, records: records.map { Array(list[$0]) },
-            next: members["next"].flatMap { try? JSON.decode(String.self, from: json[$0]) })
+            next: members["next"].flatMap { try? JSON.decode(String.self, from: json[$0]) },
+            version: members["version"].flatMap { try? JSON.decode(UInt64.self, from: json[$0]) })
     }
 
     func erase(_ paths: [String]) async throws {

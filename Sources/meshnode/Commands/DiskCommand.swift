@@ -8,10 +8,11 @@ struct DiskCommand: DataDirectoryCommand {
     enum Grouping: String, ExpressibleByArgument, CaseIterable { case agent, namespace }
 
     static let configuration = CommandConfiguration(
-        commandName: "disk", abstract: "Show which agents and namespaces use the disk.",
+        commandName: "disk", abstract: "Show which agents, types of actors and namespaces use the disk.",
         discussion: """
             The sizes are estimates for one copy, before compression. A workspace counts with its current files, apart \
-            from those of its base. STATE is keys, artifacts, shared files and bases.
+            from those of its base. STATE is keys, artifacts, shared files and bases. ACTORS is the state of actors, \
+            and ROWS is their tables.
             """)
 
     @OptionGroup var client: ClientOptions

@@ -22,7 +22,7 @@ struct PartitionsCommand: DataDirectoryCommand {
 
     private func showVerification() async throws {
         let view = try await self.printResponse(
-            VerificationView.self, "/v1/partitions/verify", timeout: .seconds(600), text: { self.print($0) })
+            VerificationView.self, "/v1/partitions/verify", timeout: .seconds(7_200), text: { self.print($0) })
         guard view.missing.isEmpty, view.partitions.allSatisfy({ $0.state == "equal" }) else {
             throw ExitCode(ExitStatus.failed.rawValue)
         }

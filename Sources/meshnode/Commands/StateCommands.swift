@@ -9,7 +9,8 @@ struct StateCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "state", abstract: "Read, watch, change or delete the state, timers and mailbox of actors.",
         subcommands: [
-            StateShowCommand.self, StateWatchCommand.self, StateSetCommand.self, StateExportCommand.self,
+            StateShowCommand.self, StateRowsCommand.self, StateWatchCommand.self, StateSetCommand.self,
+            StateExportCommand.self, StateImportCommand.self,
             StateDeleteCommand.self,
         ],
         defaultSubcommand: StateShowCommand.self)
@@ -17,7 +18,9 @@ struct StateCommand: AsyncParsableCommand {
 
 struct StateShowCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
-        commandName: "show", abstract: "Print an actor's state, its timers and the start of its mailbox.")
+        commandName: "show", abstract: "Print an actor's state, its timers, and the start of its mailbox and tables.")
+
+    private static let rowsShown = 5
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var directory: DataDirectoryOptions
@@ -27,14 +30,34 @@ struct StateShowCommand: DataDirectoryCommand {
         let path = try ActorPath(argument: self.path).description
         try await self.withNode { node in
             let page = try await node.records(of: path, after: nil)
+            let records = page.records.prefix { !Self.isRow($0) }
+            var tables: [String] = []
+            if self.output.isText, records.count < page.records.count || page.next != nil {
+                // A node of 0.7.0 has no such route.
+                do { tables = try await self.tables(of: path, at: node) } catch let failure as CommandFailure
+                    where failure.code == .notFound
+                {}
+            }
             try self.output.show(page.json) {
                 if page.records.isEmpty { printLine("\(path) has no state, timers or messages") }
-                for record in page.records { printLine(printable(self.line(of: record))) }
-                if page.next != nil {
+                for line in records.map(self.line) + tables { printLine(printable(line)) }
+                if page.next != nil, records.count == page.records.count {
                     warn(raw: "There may be more; 'meshnode state export \(path)' prints everything")
                 }
             }
         }
+    }
+
+    private static func isRow(_ record: [UInt8]) -> Bool { jsonMembers(of: record)?["table"] != nil }
+
+    private func tables(of path: String, at node: NodeAPI) async throws -> [String] {
+        var lines: [String] = []
+        for table in try await node.tables(of: path) {
+            let page = try await node.rows(of: path, table: table, after: nil, limit: Self.rowsShown)
+            lines += page.records.map { "row      \(table)  " + StateRowsCommand.text(of: $0, valueBytesMax: 200) }
+            if page.next != nil { lines.append("         'meshnode state rows \(path) \(table)' prints more") }
+        }
+        return lines
     }
 
     private func line(of record: [UInt8]) -> String {
@@ -67,6 +90,7 @@ struct StateWatchCommand: DataDirectoryCommand {
     private struct Change: Decodable {
         var version: UInt64
         var state: RawJSON
+        var unmigrated: Bool?
     }
 
     func run() async throws {
@@ -80,8 +104,9 @@ struct StateWatchCommand: DataDirectoryCommand {
                         last = event.data
                         try self.output.showNext(event.data) {
                             let change = try node.decode(Change.self, from: event.data)
-                            printLine(
-                                printable("\(change.version)  \(String(decoding: change.state.bytes, as: UTF8.self))"))
+                            let state = String(decoding: change.state.bytes, as: UTF8.self)
+                            let note = change.unmigrated == true ? "  (not migrated yet)" : ""
+                            printLine(printable("\(change.version)  \(state)\(note)"))
                         }
                     }
                 } catch let failure as CommandFailure
@@ -146,7 +171,10 @@ struct StateSetCommand: DataDirectoryCommand {
 struct StateExportCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "export", abstract: "Print all data of actors, one JSON record per line.",
-        discussion: "Actors keep running, so the export is not a snapshot of one moment.")
+        discussion: """
+            Actors keep running. The records of each actor are of one moment, but not those of different actors. If a \
+            large actor keeps changing while it is read, its last record is marked as torn, and the command exits with 1.
+            """)
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var directory: DataDirectoryOptions
@@ -154,13 +182,17 @@ struct StateExportCommand: DataDirectoryCommand {
 
     func run() async throws {
         try await self.withNode { node in
-            for path in try await self.actors.resolve(at: node) {
-                var after: String?
-                repeat {
-                    let page = try await node.records(of: path, after: after)
-                    for record in page.records { try self.output.showNext(record) { printRaw(record + [0x0A]) } }
-                    after = page.next
-                } while after != nil
+            var exporter = ActorExporter(node, self.output)
+            defer { exporter.flush() }
+            if let prefix = self.actors.prefix {
+                try await exporter.export(prefix: prefix)
+            } else {
+                for path in try await self.actors.resolve(at: node) { try await exporter.export(path) }
+            }
+            guard exporter.tornCount == 0 else {
+                throw CommandFailure(
+                    "\(counted(exporter.tornCount, "actor is", "actors are")) marked as torn in the export",
+                    hint: "export them again while they take no turns, or use 'meshnode backup'")
             }
         }
     }

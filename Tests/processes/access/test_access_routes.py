@@ -174,6 +174,8 @@ TABLE = {
         POST /v1/call/**
         GET /v1/watch/**
         GET /v1/kv
+        GET /v1/states
+        GET /v1/exists/**
         GET,PUT,DELETE /v1/kv/**
         GET /v1/artifacts
         GET,PUT,DELETE /v1/artifacts/**
@@ -226,6 +228,9 @@ TABLE = {
         GET /v1/actor-list
         GET,POST /v1/actors/**
         POST /v1/actor-types/{name}/pin
+        GET /v1/tables/**
+        GET /v1/export
+        POST /v1/import
         GET /v1/deadletters
         GET /v1/deadletters/{id}
         POST /v1/deadletters/replay

@@ -11,6 +11,8 @@ static const struct { const char *name; const unsigned char *text; } files[] = {
 #embed "../../../../Sources/MeshGateway/Dashboard/Files/actor-path.js" suffix(,)
 0}}, {"actor-state.js", (const unsigned char[]){
 #embed "../../../../Sources/MeshGateway/Dashboard/Files/actor-state.js" suffix(,)
+0}}, {"actor-tables.js", (const unsigned char[]){
+#embed "../../../../Sources/MeshGateway/Dashboard/Files/actor-tables.js" suffix(,)
 0}}, {"actor.js", (const unsigned char[]){
 #embed "../../../../Sources/MeshGateway/Dashboard/Files/actor.js" suffix(,)
 0}}, {"actors.js", (const unsigned char[]){

@@ -827,8 +827,8 @@ paths:
                       type: object
                       required: [kind, name, namespace, count, bytes]
                       properties:
-                        {kind: {enum: [runs, sessions, memory, documents, state]}, namespace: {type: [string, 'null']},
-                         name: {type: [string, 'null'], description: An agent or a RAG pipeline.}, count: {type: integer}, bytes: {type: integer}}
+                        {kind: {enum: [runs, sessions, memory, documents, state, actors, rows]}, namespace: {type: [string, 'null']},
+                         name: {type: [string, 'null'], description: 'An agent, a RAG pipeline or a type of actors.'}, count: {type: integer}, bytes: {type: integer}}
                   unmeasured: {type: integer, description: 'The runs and sessions that are in no row: those whose record has no size, and small ones that are still open.'}
         default: *error
   /v1/users/{user}:
@@ -2146,7 +2146,7 @@ paths:
                   version: {type: integer, description: Also the ETag.}
                   records:
                     type: array
-                    items: {type: object, required: [path, type], properties: {path: {type: string}, type: {enum: [state, timer, message]}}}
+                    items: {type: object, required: [path, type], properties: {path: {type: string}, type: {enum: [state, timer, message, row, unfinished_import]}}}
                   next: {type: [string, 'null']}
         default: *error
     post:
@@ -2257,6 +2257,139 @@ paths:
                             properties: {criterion: {type: string}, points: {type: integer}, because: {type: string}}
                   host_moves: {type: array, items: {$ref: '#/components/schemas/Move'}}
         default: *error
+  /v1/states:
+    get:
+      operationId: listStates
+      tags: [Actors]
+      summary: 'List the actors that have state, rows or named timers, in the order of their paths.'
+      parameters:
+        - {name: pattern, in: query, required: true, schema: {type: string}, description: A path in which `*` stands for one whole segment.}
+        - {name: after, in: query, schema: {type: string}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}}
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [actors, versions, next]
+                properties:
+                  actors:
+                    type: array
+                    items:
+                      type: object
+                      required: [path, version, code_version, state]
+                      properties: {path: {type: string}, version: {type: integer}, code_version: {type: [string, 'null']}, state: {type: object}}
+                  versions: {type: array, items: {type: string}, description: "The versions of the pattern's type, oldest first."}
+                  next: {type: [string, 'null']}
+        default: *error
+  /v1/exists/{path}:
+    parameters: [{$ref: '#/components/parameters/Rest'}]
+    get:
+      operationId: actorExists
+      tags: [Actors]
+      summary: 'Tell whether an actor has state, rows or named timers.'
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {type: object, required: [exists], properties: {exists: {type: boolean}}}}}
+        default: *error
+  /v1/tables/{path}:
+    parameters: [{$ref: '#/components/parameters/Rest'}]
+    get:
+      operationId: readTables
+      tags: [Actors]
+      summary: Name an actor's tables that have rows. With `table`, read a page of its rows.
+      parameters:
+        - {name: table, in: query, schema: {type: string}}
+        - {name: after, in: query, schema: {type: string}, description: A key in JSON.}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  tables: {$ref: '#/components/schemas/Names'}
+                  rows:
+                    type: array
+                    items: {type: object, required: [key, value], properties: {key: {}, value: {}, version: {type: string}, exact: {type: object}}}
+                  next: {type: [string, 'null']}
+        default: *error
+  /v1/export:
+    get:
+      operationId: exportActors
+      tags: [Actors]
+      summary: Read a page of one partition's actors, each with all its records.
+      parameters:
+        - {name: prefix, in: query, schema: {type: string}}
+        - {name: partition, in: query, schema: {type: integer, minimum: 0, default: 0}}
+        - {name: after, in: query, schema: {type: string}}
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [actors, partitions, next]
+                properties:
+                  actors:
+                    type: array
+                    items:
+                      type: object
+                      required: [path]
+                      properties:
+                        path: {type: string}
+                        records: {type: array, items: {type: object}}
+                        paged: {type: boolean, description: 'The records are left out. GET /v1/state/{path} reads them in pages.'}
+                  partitions: {type: integer}
+                  next: {type: [string, 'null']}
+        default: *error
+  /v1/import:
+    post:
+      operationId: importActors
+      tags: [Actors]
+      summary: Create actors from exported records. It overwrites none, so a request can be repeated.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: array
+              maxItems: 8192
+              items:
+                type: object
+                required: [path, records]
+                properties:
+                  path: {type: string}
+                  records: {type: array, items: {type: object}, description: 'At most 1,023 of the types `state` and `row`, 256 of the type `timer`, and 1.5 MiB.'}
+                  part:
+                    type: object
+                    description: A larger actor comes in parts, one after the other. It takes no turns before its last part.
+                    required: [index, follows, digest]
+                    properties:
+                      index: {type: integer, minimum: 0}
+                      follows: {type: string, description: The `digest` of the part before.}
+                      digest: {type: string, description: The sender's digest of this part and all earlier ones.}
+                      last: {type: boolean}
+      responses:
+        '200':
+          description: The elements that neither list names are imported.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [present, refused]
+                properties:
+                  present: {type: array, items: {type: integer}, description: The indexes of the elements whose actors have this data already.}
+                  refused:
+                    type: array
+                    items: {type: object, required: [index, reason], properties: {index: {type: integer}, reason: {type: string}}}
+        default: *error
   /v1/state:
     get:
       operationId: listStoredActors
@@ -2282,7 +2415,7 @@ paths:
     get:
       operationId: getActorData
       tags: [Actors]
-      summary: 'Read an actor''s state, timers and mailbox.'
+      summary: 'Read an actor''s state, timers, mailbox and rows.'
       parameters: [{name: after, in: query, schema: {type: string}}]
       responses: *actorRecords
     patch:

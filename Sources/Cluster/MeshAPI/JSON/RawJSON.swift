@@ -14,6 +14,18 @@ package struct RawJSON: Hashable, Sendable {
 
     init(reading reader: inout JSONReader) throws { self.bytes = try reader.compactBytes() }
 
+    private init(checked bytes: [UInt8]) { self.bytes = bytes }
+
+    /// Extends an object that is not empty, without reading it.
+    package func adding(_ name: String, _ value: some Encodable) -> RawJSON {
+        precondition(self.bytes.count > 2 && self.bytes.last == UInt8(ascii: "}"), "not an object with members")
+        var bytes = self.bytes
+        bytes[bytes.count - 1] = UInt8(ascii: ",")
+        bytes += JSON.encode(name) + ":".utf8
+        bytes += JSON.encode(value) + "}".utf8
+        return RawJSON(checked: bytes)
+    }
+
     /// Parses the bytes at each use.
     package var value: JSONValue {
         var reader = JSONReader(self.bytes, at: 0)

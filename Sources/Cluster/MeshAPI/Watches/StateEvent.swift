@@ -33,6 +33,16 @@ package final class StateEvent: Sendable {
 
     package var version: UInt64 { self.body.version }
 
+    package var codeVersion: String? { self.body.codeVersion?.string }
+
+    /// Whether code of another version than these has stored the state.
+    package func isUnmigrated(for versions: [String?]) -> Bool {
+        guard let stored = self.body.codeVersion, stored != .null || self.body.state.bytes.count > 2 else {
+            return false
+        }
+        return !versions.contains(stored.string)
+    }
+
     /// An object with `path`, `version`, `state` and `code_version`.
     package func json(showsSecrets: Bool) -> RawJSON {
         self.encoded.withLock { encoded in
@@ -45,7 +55,7 @@ package final class StateEvent: Sendable {
         }
     }
 
-    private static func redacted(_ state: RawJSON) -> RawJSON {
+    static func redacted(_ state: RawJSON) -> RawJSON {
         let value = state.value
         let redacted = Secrets.redactor.redact(value)
         return redacted == value ? state : RawJSON(redacted)

@@ -4,6 +4,8 @@ public enum ActorRepair: Sendable {
     case patch([StateChange], version: UInt64)
     /// Runs this message again. Nil stands for an ephemeral message that is in its turn, and is dropped.
     case retry(MailboxOffset?)
+    /// Like `patch`, with timers.
+    case importing([StateChange], [TimerChange], version: UInt64)
     /// Makes this message a dead letter. `byteCount` is the size of its stored record.
     case skip(MailboxOffset, Envelope, byteCount: UInt32)
 }

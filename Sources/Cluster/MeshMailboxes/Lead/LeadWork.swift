@@ -27,6 +27,7 @@ enum LeadWork: Sendable {
             delivery.delivery.letters.reduce(64) { $0 + $1.envelope.byteCount + 128 }
         case .erasure(let turn), .patch(let turn):
             turn.changes.reduce(1_024) { $0 + $1.key.count + ($1.value?.count ?? 0) + 16 }
+                + turn.timers.reduce(0) { $0 + $1.bodyByteCount + 512 }
         case .failure(let failure, let message):
             512 + 2 * (failure.error.cause?.details.utf8.count ?? 0) + (message.envelope.callbacks?.onError?.count ?? 0)
         case .grant, .release, .acknowledge, .session, .timer, .deadLetters: 512

@@ -141,6 +141,10 @@ extension PartitionLead {
             }
             entries.append(StorageEntry(key: PartitionKeys.stateKey(of: value.key, path: path), value: stored.bytes))
         }
+        guard entries.last?.key != StateChange.unfinishedImportKey else {
+            let reason = "its import is unfinished; run 'meshnode state import' again, or 'meshnode state delete'"
+            return self.stop(path, because: reason, at: context.now)
+        }
         var activation = Activation(
             id, of: slot.askedKind.take() ?? slot.kind, on: host, version: record?.version ?? 0, expects: record?.token,
             state: entries)

@@ -35,7 +35,8 @@ extension PartitionLead {
     private func refusal(of repair: ActorRepair, at path: ActorPath, over state: PartitionState) -> MeshError? {
         let record = state.actor(path)
         switch repair {
-        case .patch(_, let version): return record?.version ?? version == version ? nil : Self.changed(path)
+        case .patch(_, let version), .importing(_, _, let version):
+            return record?.version ?? version == version ? nil : Self.changed(path)
         case .retry(let offset?), .skip(let offset, _, _):
             if record?.contains(offset) == true { return nil }
         case .retry(nil):
@@ -70,13 +71,14 @@ extension PartitionLead {
         case .retry:
             (slot.unburied, slot.ignoresUnburied) = (nil, true)
             self.endRepair(of: path, with: .repaired, into: &effects)
-        case .patch(let changes, let version):
+        case .patch(let changes, let version), .importing(let changes, _, let version):
             // The turn brings a grant of its own, which fences any earlier activation.
             let expects = state.actor(path).map(\.token) ?? pending.expects
             let grant = Grant(host: self.host.node, boot: self.host.boot, expects: expects)
             slot.unapplied += 1
-            self.entries.gather(
-                .patch(Turn(path: path, fence: .granted(grant), number: 1, basis: .version(version), changes: changes)))
+            var turn = Turn(path: path, fence: .granted(grant), number: 1, basis: .version(version), changes: changes)
+            if case .importing(_, let timers, _) = pending.repair { turn.timers = timers }
+            self.entries.gather(.patch(turn))
         case .skip(let offset, let envelope, let byteCount):
             let message = MailboxTail.Waiting(offset: offset, envelope: envelope, byteCount: byteCount, isFresh: false)
             let hasFailed = state.actor(path)?.trial(of: offset)?.failures ?? 0 > 0
@@ -108,7 +110,10 @@ extension PartitionLead {
     }
 
     mutating func patched(_ path: ActorPath, _ outcome: TurnOutcome, into effects: inout Effects) {
-        guard case .patch? = self.repairs[path]?.repair else { return }
+        switch self.repairs[path]?.repair {
+        case .patch?, .importing?: break
+        default: return
+        }
         switch outcome {
         case .applied(let applied):
             // The record stays without a state too, so that the actor keeps the version that the operator is told.

@@ -48,10 +48,7 @@ struct ActorService: MeshService {
         switch request {
         case .list(let index, let prefix, let after):
             return JSON.encode(try await node.storedActors(in: Partition(index: index), prefix: prefix, after: after))
-        case .records(let text, let after):
-            let path = try ActorPath(text)
-            let page = try ActorRecords(of: path, after: after)
-            return try page.json(of: await node.readAsLeader(page.reads, of: node.partition(of: path)))
+        case .records(let path, let after): return try await node.records(of: ActorPath(path), after: after)
         case .erase(let path): try await node.erase(ActorPath(path))
         case .restart(let revisions, let endsActivations): node.restart(revisions, endingActivations: endsActivations)
         case .page(let query, let limit):

@@ -42,20 +42,14 @@ extension PartitionNode {
 
     private func snapshot(of path: ActorPath, showsCode: Bool) async throws -> ActorSnapshot {
         let (version, values) = try await self.stored(path, bytesMax: Self.snapshotBytesMax)
-        let codeKey = StatePatch.codeVersionKey
-        var members = values.filter { !$0.key.elementsEqual(codeKey.utf8) }.map { entry -> [UInt8] in
-            let key = String(decoding: entry.key, as: UTF8.self)
-            if isJSON(entry.value) { return JSON.encode(key) + [UInt8(ascii: ":")] + entry.value }
-            return JSON.encode(key + "_base64") + [UInt8(ascii: ":")] + JSON.encode(Base64.encode(entry.value))
-        }
+        // An actor has no state until its import is finished.
+        let isWhole = values.last?.key != StateChange.unfinishedImportKey
+        let actor = ListedState(path: path, version: version, values: isWhole ? values : [])
+        var json = actor.state
         if showsCode {
-            let stored = values.first { $0.key.elementsEqual(codeKey.utf8) }
-            let code = stored.flatMap { try? JSON.decode(String.self, from: $0.value) }
-            members.insert(Array("\"\(codeKey)\":".utf8) + JSON.encode(code.map(JSONValue.string) ?? .null), at: 0)
+            let member = Array("\"\(StatePatch.codeVersionKey)\":".utf8) + actor.codeVersion
+            json.insert(contentsOf: member + (json.count > 2 ? "," : "").utf8, at: 1)
         }
-        var json = Array("{".utf8)
-        json += members.joined(separator: ",".utf8)
-        json += "}".utf8
         guard json.count < Self.snapshotBytesMax else { throw Self.tooLarge(path, Self.snapshotBytesMax) }
         return ActorSnapshot(
             version: version, digest: sipHash24(json, key: (version, 0)),
@@ -63,7 +57,7 @@ extension PartitionNode {
     }
 
     /// The version and all values, as of one moment.
-    private func stored(_ path: ActorPath, bytesMax: Int) async throws -> (version: UInt64, values: [StorageEntry]) {
+    func stored(_ path: ActorPath, bytesMax: Int) async throws -> (version: UInt64, values: [StorageEntry]) {
         let prefix = PartitionKeys.values(of: path)
         let range = StateRead.range(prefix: prefix, start: prefix, limit: 2 * ActorState.keysMax, bytesMax: bytesMax)
         let lists = try await self.readAsLeader(

@@ -129,6 +129,11 @@ final class PartitionSurroundings: Sendable {
         return .refused(message, refusal.error)
     }
 
+    /// Why this node stores nothing new, such as a lack of disk space.
+    var refusalOfNewWork: MeshError? {
+        self.parts.withLock { $0.refusal }.flatMap { MessageDemand.newWork >= $0.demand ? $0.error : nil }
+    }
+
     /// False if it was not taken.
     func submit(_ request: PartitionRequest, to partition: Partition, from source: RequestSource = .other) -> Bool {
         guard let lane = self.lane(of: partition) else { return false }

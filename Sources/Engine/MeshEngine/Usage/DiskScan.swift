@@ -12,17 +12,19 @@ package struct DiskScan: PartitionQuery {
         case runs, sessions, memory, documents
         /// Keys, artifacts, shared files and bases.
         case state
+        /// The state of actors, and the rows of their tables.
+        case actors, rows
     }
 
     package struct Owner: Codable, Hashable, Sendable {
         package var kind: Kind
-        /// An agent or a RAG pipeline.
+        /// An agent, a RAG pipeline or a type of actors.
         package var name: String?
         package var namespace: String?
     }
 
     package struct Sum: Codable, Sendable {
-        /// The number of runs, sessions, entries or keys.
+        /// The number of runs, sessions, entries, keys, actors or rows.
         package var count = 0
         package var bytes = 0
     }
@@ -53,13 +55,20 @@ package struct DiskScan: PartitionQuery {
     /// Nil in the first round.
     private var cursors: [UInt16: [UInt8]]?
 
-    package init(after round: Round?) { self.cursors = round?.cursors }
+    /// It counts the kinds `actors` and `rows`, and no other. It waits for the version gate.
+    private var isOfActors: Bool?
+
+    package init(after round: Round?, ofActors: Bool) {
+        self.cursors = round?.cursors
+        self.isOfActors = ofActors
+    }
 
     package var partitions: Set<UInt16>? { self.cursors.map { Set($0.keys) } }
 
     package func read(_ partition: Partition, of mesh: any PartitionedMesh) async throws -> Round {
         var round = Round()
         let cursor = self.cursors?[partition.index] ?? []
+        if self.isOfActors == true { return try await self.readActors(after: cursor, in: partition, of: mesh) }
         for prefix in Self.prefixes where cursor.starts(with: prefix) || cursor.lexicographicallyPrecedes(prefix) {
             let read = StateRead.range(
                 prefix: prefix, start: cursor.starts(with: prefix) ? cursor : prefix, limit: Self.readMax.count,

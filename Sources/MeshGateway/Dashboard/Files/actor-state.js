@@ -11,7 +11,7 @@ const KEYS_PER_PAGE = 100;
 const INTERRUPTS = "A running turn is cut off, and starts again.";
 
 /** Every number keeps its spelling, so that an edit changes nothing else in a value. */
-const exactly = (text) =>
+export const exactly = (text) =>
   JSON.parse(text, (_, part, context) => (typeof part === "number" && context ? JSON.rawJSON(context.source) : part));
 
 const json = (data) => JSON.stringify(data, null, 2);
@@ -86,12 +86,14 @@ export function liveState(path, isStored, signal) {
   }
 
   function render() {
-    const { version, state } = latest;
+    const { version, state, unmigrated, storedBy } = latest;
     const keys = Object.keys(state);
     const edit = (key) => () => openEditor(path, key, () => latest);
     patch(content,
       h("header", h("h2", "State"),
         h("div.row", h("span.muted.small", `Version ${version}`), h("button.slight", { onclick: edit() }, "Add key"))),
+      h("div", unmigrated && h("div.padded", notice("warn", "This state is not migrated yet",
+        `It has the form of ${storedBy ? `version ${storedBy}` : "code without a version"}. The actor's next turn migrates it.`))),
       h("div", keys.slice(0, keysMax).map((key) => h("div.schema", { "data-key": key },
         h("div.row.apart", h("code", visible(key)), (!key.endsWith("_base64") || isStored(key)) && h("div.row",
           h("button.slight", { onclick: edit(key), "aria-label": `Edit ${key}` }, "Edit"),
@@ -105,7 +107,8 @@ export function liveState(path, isStored, signal) {
   const renderSoon = throttled(render, 100);
   listen(`/v1/watch${path}`, signal, ({ event, id, data }) => {
     if (event !== "state") return;
-    latest = { version: id, state: exactly(data).state };
+    const { state, unmigrated, code_version: storedBy } = exactly(data);
+    latest = { version: id, state, unmigrated, storedBy };
     renderSoon();
   }, report);
   return [problems, editProblems, content];

@@ -3,6 +3,7 @@
 import { methodForms } from "./actor-methods.js";
 import { isReachable, spelled, typeOf } from "./actor-path.js";
 import { liveState } from "./actor-state.js";
+import { actorTables } from "./actor-tables.js";
 import { api, listRuns, poll, url, withQuery } from "./api.js";
 import { actionButton, liveArea } from "./controls.js";
 import { h, patch } from "./dom.js";
@@ -53,20 +54,21 @@ function listCard(title, columns, items, isPartial, ...footer) {
     (isCut || footer.some(Boolean)) && h("footer.row.apart", h("span.muted", isCut && "This list may be incomplete."), footer));
 }
 
-/** The node sends the state first, then the timers, and then the mailbox. */
+/** The node sends the state first, then the timers, the mailbox and the rows. */
 async function storedData(path, signal) {
   const [keys, timers, mailbox] = [new Set(), [], []];
-  let after;
+  let after, isImporting;
   for (let page = 0; page < RECORD_PAGES_MAX && mailbox.length < ROWS_MAX; page++) {
     const { records, next } = await api(withQuery(`/v1/actors${path}`, { after }), { signal });
     for (const record of records) {
       if (record.type === "state") keys.add(record.key);
-      else ("due_ms" in record ? timers : mailbox).push(record);
+      else if (record.type === "unfinished_import") isImporting = true;
+      else if (record.type !== "row") ("due_ms" in record ? timers : mailbox).push(record);
     }
-    after = next;
+    after = records.at(-1)?.type === "row" ? null : next;
     if (!after) break;
   }
-  return { keys, timers: timers.sort((a, b) => a.due_ms - b.due_ms), mailbox, isPartial: Boolean(after) };
+  return { keys, timers: timers.sort((a, b) => a.due_ms - b.due_ms), mailbox, isPartial: Boolean(after), isImporting };
 }
 
 /** Undefined for an actor that is not active and has no data. A path sorts before all others that begin with it. */
@@ -142,10 +144,11 @@ export function actorPage({ name, caller, signal }) {
   });
 
   const refresh = poll(signal, 2000, async () => {
-    const [actor, { keys, timers, mailbox, isPartial }] = await Promise.all([listed(path, signal), storedData(path, signal)]);
+    const [actor, { keys, timers, mailbox, isPartial, isImporting }] = await Promise.all([listed(path, signal), storedData(path, signal)]);
     storedKeys = keys;
     if (!body.hasChildNodes()) {
-      body.append(h("div.stack", liveState(path, (key) => storedKeys.has(key), signal), methods.element),
+      body.append(h("div.stack", liveState(path, (key) => storedKeys.has(key), signal),
+        actorTables(path, () => type?.version, signal), methods.element),
         h("div.stack", queues, history.element));
       showHistory();
     }
@@ -153,7 +156,8 @@ export function actorPage({ name, caller, signal }) {
       heading([path, badge(actor?.stuck ? "stuck" : (actor?.state ?? "idle"))], type?.description,
         (mailbox.length > 0 || actor?.turn_age_ms != null) && actionButton("button", "Retry", reportRepair, () => retry(actor)),
         mailbox.length > 0 && actionButton("button.danger", "Skip", reportRepair, () => skip(mailbox))),
-      h("div.stack", actor?.stuck && turnFacts(actor)));
+      h("div.stack", actor?.stuck && turnFacts(actor), isImporting && notice("warn", "The import of this actor is unfinished",
+        ["It takes no turns until ", h("code", "meshnode state import"), " has stored all its records."])));
     patch(queues, h("div.stack", actor && !actor.stuck && turnFacts(actor)),
       listCard("Mailbox", MESSAGE_COLUMNS, mailbox, isPartial),
       listCard("Timers", TIMER_COLUMNS, timers, isPartial && !mailbox.length));
