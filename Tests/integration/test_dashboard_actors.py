@@ -163,6 +163,27 @@ class Actors(BrowserCase):
         self.check_layout(name)
         expect(self.page.get_by_role("main").locator("img, b")).to_have_count(0)
 
+    def test_tables_are_paged_and_an_old_state_is_marked(self) -> None:
+        path = "/accounts/imported"
+        records = [{"type": "state", "key": "$version", "value": "1"}, {"type": "state", "key": "balance", "value": 3}]
+        records += [{"type": "row", "table": "log", "key": key, "value": MARKUP, "version": "1"} for key in range(30)]
+        records += [{"type": "row", "table": "tags", "key": ["a", 1], "value": LARGE, "version": "2"}]
+        self.assertEqual(self.request("POST", "/v1/import", [{"path": path, "records": records}])["refused"], [])
+        self.open(path)
+        expect(self.card("State")).to_contain_text("This state is not migrated yet")
+        keys = self.card("Tables").locator("tbody code")
+        expect(keys).to_have_text([str(key) for key in range(25)])
+        expect(self.card("Tables")).to_contain_text("As version 1 stored it")
+        expect(self.card("Mailbox")).to_contain_text("None.")
+        self.look("actor-tables")
+        self.button("Next").click()
+        expect(keys).to_have_text([str(key) for key in range(25, 30)])
+        self.button("tags").click()
+        expect(keys).to_have_text(['["a",1]'])
+        expect(self.card("Tables")).to_contain_text(str(LARGE))
+        self.call(path, "credit", amount=1)
+        expect(self.card("State")).not_to_contain_text("not migrated")
+
     def test_types_lead_to_paths_which_are_paged_and_searched(self) -> None:
         paths = [f"/parcels/north/{number:02}" for number in range(52)]
         for path in [*paths, "/parcels/south/1"]:

@@ -79,12 +79,12 @@ async def export(node: Node, prefix: str) -> list[dict[str, Any]]:
     return [json.loads(line) for line in result.stdout.splitlines()]
 
 
-def start_worker(language: str, node: Node) -> int:
+def start_worker(language: str, node: Node, program: str = "actor_counters") -> int:
     """Returns the id of its process once it serves. The mesh ends it."""
     if language == "python":
-        command = [sys.executable, str(Path(__file__).with_name("actor_counters.py"))]
+        command = [sys.executable, str(Path(__file__).with_name(f"{program}.py"))]
     else:
-        command = [f"{os.environ['MESHNODE_TYPESCRIPT']}/bin/node", str(Path(__file__).with_name("actor_counters.ts"))]
+        command = [f"{os.environ['MESHNODE_TYPESCRIPT']}/bin/node", str(Path(__file__).with_name(f"{program}.ts"))]
     place = {"MESHNODE_NODE": node.addresses["http"], "MESHNODE_DATA": str(node.data), MARK: str(node.mesh.folder)}
     with (output := node.mesh.folder / f"{language}.out").open("wb") as file:
         worker = Spawned(subprocess.Popen(command, stdout=file, stderr=file, env=os.environ | place), output)

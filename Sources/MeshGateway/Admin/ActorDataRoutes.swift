@@ -76,7 +76,9 @@ package struct ActorDataRoutes: RouteGroup {
         var json = Array(#"{"actors":["#.utf8)
         json += try actors.map { try $0.json(showsSecrets: caller.isMeshAdmin) }.joined(separator: ",".utf8)
         // The versions of the type that a program has made the pattern from, oldest first.
-        let type = visible.filter { pattern.lies(within: $0.path) }.max { $0.path.literalPrefix < $1.path.literalPrefix }
+        let type = visible.filter { pattern.lies(within: $0.path) }.max {
+            $0.path.literalPrefix < $1.path.literalPrefix
+        }
         json += #"],"versions":"#.utf8 + JSON.encode(type.flatMap(self.hub.spec)?.versions?.seen ?? [])
         json += #","next":"#.utf8
         return Self.response(json + JSON.encode(next.map(JSONValue.string) ?? .null) + "}".utf8)

@@ -288,6 +288,8 @@ WHOLE_MESH = """
     GET /v1/explain/**
     GET /v1/state
     GET,DELETE /v1/state/**
+    GET /v1/export
+    POST /v1/import
     GET /v1/deadletters
     GET /v1/deadletters/{id}
     POST /v1/deadletters/replay

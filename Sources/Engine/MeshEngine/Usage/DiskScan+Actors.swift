@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshJournal
 internal import MeshMailboxes
 internal import MeshPlacement
 internal import MeshRaft

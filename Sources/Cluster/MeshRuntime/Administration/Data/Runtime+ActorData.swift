@@ -171,7 +171,7 @@ extension Runtime: ActorData {
 
     private func ask(_ node: NodeID, bytes: [UInt8]) async throws -> [UInt8] {
         let answer = try await self.request(
-            bytes, of: ActorDataService.serviceName, on: node, timeout: 2 * Self.leaderTimeout)
+            bytes, of: ActorDataService.serviceName, on: node, timeout: Self.leaderTimeout * 2)
         return try ServiceAnswer(decoding: answer).result.get()
     }
 
