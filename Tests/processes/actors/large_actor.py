@@ -1,5 +1,6 @@
 """An actor with ACTOR_MIB of rows goes through all that copies or removes a partition. scripts/stress runs it."""
 
+import collections
 import contextlib
 import json
 import os
@@ -20,6 +21,7 @@ BENCHMARKS = Path(__file__).parents[3] / "scripts/benchmarks"
 sys.path.append(str(BENCHMARKS))
 from table_actors import text_of  # noqa: E402
 
+# At least 20.
 MEBIBYTES = int(os.environ.get("ACTOR_MIB", "20"))
 ROW_BYTES, ROWS_PER_TURN = 1024, 512
 ROWS = MEBIBYTES * 1024
@@ -93,6 +95,16 @@ class LargeActor(MeshCase):
             file.truncate(0)
         self.assertEqual(count, ROWS)
 
+    def check_torn_export(self, node: Node) -> None:
+        """An export prints once it holds 16 MiB, and the full pipe then stops it before its last pages."""
+        words, environment = [self.mesh.binary, "state", "export", PATH], os.environ | {"MESHNODE_DATA": str(node.data)}
+        with subprocess.Popen(words, env=environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
+            process.stdout.readline()
+            self.assertEqual(post(node, "call", PATH, "append", text="last"), ROWS + 1)
+            (last,) = collections.deque(process.stdout, maxlen=1)
+            self.assertIn(b"has changed while it was read", process.stderr.read())
+        self.assertEqual((process.returncode, json.loads(last)["torn"]), (1, True))
+
     def test_it_moves_is_backed_up_restored_and_destroyed(self) -> None:
         nodes = [self.add(self.mesh.create("alpha")), *(self.add(self.mesh.join(name)) for name in ("beta", "gamma"))]
         self.mesh.wait_settled()
@@ -141,5 +153,5 @@ class LargeActor(MeshCase):
         self.add(restored.start())
         self.check_rows(restored)
         start_worker(self.mesh, [restored], BENCHMARKS / "table_actors.py")
-        self.assertEqual(post(restored, "call", PATH, "append", text="last"), ROWS + 1)
+        self.check_torn_export(restored)
         self.note("it is restored")

@@ -79,9 +79,8 @@ class ActorData(AccessCase):
         self.assertEqual(self.pages("/desks/*"), [[]])
         self.assertEqual(post(self.nodes[1], "call", paths[5], "add"), 6)
         self.assertEqual(self.pages(paths[5])[0][0]["state"]["count"], 6)
-        self.assertEqual(
-            [each["path"] for each in unnumbered(self.export("--prefix", "/desks/many/"))][::3][:2], paths[:2]
-        )
+        exported = unnumbered(self.export("--prefix", "/desks/many/"))
+        self.assertEqual([each["path"] for each in exported if each["key"] == "count"], sorted(paths))
         for query in "", "pattern=desks", "pattern=/desks/m*/*", "pattern=/meshnode/run/*", "pattern=/a&limit=0":
             self.request("GET", "/v1/states?" + query, status=400)
 

@@ -7,8 +7,10 @@ internal import MeshRaft
 
 // The state and the rows of users' actors, by their type. It holds one page of a partition at a time.
 extension DiskScan {
-    /// In ascending order.
-    private static let actorKinds: [(stored: PartitionKeys.Kind, shown: Kind)] = [(.value, .actors), (.row, .rows)]
+    /// In ascending order. The first has what is kept of migrations.
+    private static let actorKinds: [(stored: UInt8, shown: Kind)] = [
+        (0x4D, .actors), (PartitionKeys.Kind.value.rawValue, .actors), (PartitionKeys.Kind.row.rawValue, .rows),
+    ]
     private static let actorPage = (count: 4_096, bytes: 256 << 10)
     /// Far less than a node may take for its answer.
     private static let roundTime = Duration.milliseconds(250)
@@ -17,16 +19,16 @@ extension DiskScan {
     {
         let deadline = ContinuousClock.now + Self.roundTime
         var (round, start) = (Round(), cursor)
-        for (stored, kind) in Self.actorKinds where start.first ?? 0 <= stored.rawValue {
+        for (stored, kind) in Self.actorKinds where start.first ?? 0 <= stored {
             while true {
                 let read = StateRead.range(
-                    prefix: [stored.rawValue], start: start, limit: Self.actorPage.count, bytesMax: Self.actorPage.bytes
+                    prefix: [stored], start: start, limit: Self.actorPage.count, bytesMax: Self.actorPage.bytes
                 )
                 let entries = Array(try await mesh.stored([read], in: partition).joined())
                 guard let last = entries.last else { break }
                 Self.add(entries, after: start, as: kind, to: &round, mesh.allDefinitions)
                 // System actors may be millions. Paths sort before DEL.
-                let system = [stored.rawValue] + "/meshnode/".utf8
+                let system = [stored] + "/meshnode/".utf8
                 start = last.key.starts(with: system) ? system + [0x7F] : last.key + [0]
                 guard ContinuousClock.now < deadline else {
                     round.cursors[partition.index] = start
@@ -53,7 +55,8 @@ extension DiskScan {
             }
             let definition = definitions.resolve(path)?.definition
             let owner = Owner(kind: kind, name: definition?.name, namespace: definition?.team)
-            round.sums[owner, default: Sum()].count += kind == .rows ? own.count : start.starts(with: prefix) ? 0 : 1
+            let beginsState = text.first == PartitionKeys.Kind.value.rawValue && !start.starts(with: prefix)
+            round.sums[owner, default: Sum()].count += kind == .rows ? own.count : beginsState ? 1 : 0
             round.sums[owner, default: Sum()].bytes += own.reduce(0) { $0 + $1.key.count + $1.value.count }
         }
     }

@@ -2,6 +2,7 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshMailboxes
 internal import MeshRaft
+internal import Synchronization
 
 /// Imports pieces into partitions that this node leads. It overwrites nothing, so a request can be repeated.
 ///
@@ -43,6 +44,7 @@ struct ActorImport {
                 guard self.node.definition(of: piece.path) != nil else {
                     throw JSONFields.Mistake("no actor type has this path; start its worker, or apply its definition")
                 }
+                for zone in piece.zones { try self.check(zone: zone) }
                 pending.append((index, piece))
             } catch { result.refused.append(ImportResult.Refused(index: index, reason: error.description)) }
         }
@@ -57,6 +59,13 @@ struct ActorImport {
         }
         result.refused += pending.map { ImportResult.Refused(index: $0.index, reason: "it is busy; try again") }
         return result
+    }
+
+    private func check(zone: String) throws(JSONFields.Mistake) {
+        let zones = self.node.hosted.kinds.installed.zones.withLock { $0 }
+        do { _ = try zones.offsets(of: zone, from: wallClock()) } catch {
+            throw JSONFields.Mistake("a timer has an \(error.message)")
+        }
     }
 
     /// Returns the pieces to try again.

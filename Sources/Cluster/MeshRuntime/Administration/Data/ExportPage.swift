@@ -10,15 +10,17 @@ internal import MeshRaft
 struct ExportPage {
     private static let countMax = 1_024
     private static let bytesMax = 64 << 10
-    /// After the first two, in the order of an actor's records.
-    private static let kinds: [PartitionKeys.Kind] = [.busyActor, .idleActor, .value, .timer, .message, .row]
+    /// The order of an actor's entries.
+    private static let kinds: [UInt8] =
+        [PartitionKeys.endedTimersKind]
+        + [PartitionKeys.Kind.busyActor, .idleActor, .value, .timer, .message, .row].map(\.rawValue)
 
     let reads: [StateRead]
 
     init(prefix: String, after: String) {
         self.reads = Self.kinds.map { kind in
             .range(
-                prefix: [kind.rawValue] + prefix.utf8, start: [kind.rawValue] + after.utf8 + [1], limit: Self.countMax,
+                prefix: [kind] + prefix.utf8, start: [kind] + after.utf8 + [1], limit: Self.countMax,
                 bytesMax: Self.bytesMax)
         }
     }
@@ -55,8 +57,9 @@ struct ExportPage {
 
     private static func paged(_ path: String) -> [UInt8] { Array(#"{"path":"\#(path)","paged":true}"#.utf8) }
 
-    /// Nil for an actor without records. The first entry is its `ActorRecord`, if it has one.
+    /// Nil for an actor without records.
     private static func element(of path: ActorPath, _ entries: [StorageEntry]) throws -> [UInt8]? {
+        guard entries.first?.key.first != PartitionKeys.endedTimersKind else { return Self.paged(path.description) }
         let writer = ActorRecords(of: path)
         var json = Array(#"{"path":"\#(path)","records":["#.utf8)
         let start = json.count

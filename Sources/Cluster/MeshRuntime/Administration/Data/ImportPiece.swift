@@ -18,6 +18,8 @@ struct ImportPiece: Sendable {
     private(set) var part: Part?
     private(set) var changes: [StateChange] = []
     private(set) var timers: [TimerChange] = []
+    /// The time zones of its timers.
+    private(set) var zones: Set<String> = []
 
     init(_ json: [UInt8]) throws(JSONFields.Mistake) {
         var fields = try JSONFields(json, of: "the actor")
@@ -60,7 +62,10 @@ struct ImportPiece: Sendable {
         switch fields.value("type").flatMap(Self.text) {
         case "state": self.changes.append(try Self.value(&fields))
         case "row": self.changes.append(try Self.row(&fields))
-        case "timer": self.timers.append(try Self.timer(&fields))
+        case "timer":
+            var copy = fields
+            if let zone = copy.value("timezone").flatMap(Self.text) { self.zones.insert(zone) }
+            self.timers.append(try Self.timer(&fields))
         case "message": throw JSONFields.Mistake("waiting messages cannot be imported")
         case let type: throw JSONFields.Mistake("a record has the unknown type '\(printable(type ?? "").prefix(64))'")
         }

@@ -16,6 +16,9 @@ struct ActorPresence: Sendable {
 }
 
 extension PartitionKeys {
+    /// With a path, the key that exists while a destroyed actor's last named timers are being removed.
+    static let endedTimersKind: UInt8 = 0x4C
+
     /// Where the tables of users begin. The reserved ones begin with `$`, which sorts before their names.
     static func firstUserRow(of path: ActorPath, _ life: ActorLife) -> [UInt8] {
         self.rows(of: path, life) + [UInt8(ascii: "$") + 1]
@@ -24,7 +27,7 @@ extension PartitionKeys {
 
 // Reads of one actor that include its rows.
 extension PartitionNode {
-    private static let lifeTriesMax = 4
+    private static let lifeTriesMax = 100
     private static let tablesMax = 1_024
     private static let rowPageBytes = 256 << 10
 
@@ -34,13 +37,18 @@ extension PartitionNode {
     ) async throws -> (life: ActorLife?, lists: [[StorageEntry]]) {
         var life = guess
         for _ in 0..<Self.lifeTriesMax {
-            let lists = try await self.readAsLeader(
-                ActorRecords.versionReads(of: path) + reads(life), of: self.partition(of: path))
+            let ending = StateRead.key([PartitionKeys.endedTimersKind] + path.description.utf8)
+            var lists = try await self.readAsLeader(
+                ActorRecords.versionReads(of: path) + reads(life) + [ending], of: self.partition(of: path))
+            guard lists.removeLast().isEmpty else {
+                try await Task.sleep(for: .milliseconds(50))
+                continue
+            }
             let found = try ActorRecords.record(in: lists)?.life?.id
             if found == life { return (life, lists) }
             life = found
         }
-        throw MeshError(.overloaded, "\(path) was destroyed during each read", retryAfter: .seconds(1))
+        throw MeshError(.overloaded, "\(path) is being destroyed", retryAfter: .seconds(1))
     }
 
     func records(of path: ActorPath, after: String?) async throws -> [UInt8] {
