@@ -63,7 +63,7 @@ struct ActorImport {
 
     private func check(zone: String) throws(JSONFields.Mistake) {
         let zones = self.node.hosted.kinds.installed.zones.withLock { $0 }
-        do { _ = try zones.offsets(of: zone, from: wallClock()) } catch {
+        do { try zones.check(zone) } catch {
             throw JSONFields.Mistake("a timer has an \(error.message)")
         }
     }
