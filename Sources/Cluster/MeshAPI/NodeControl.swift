@@ -85,6 +85,8 @@ public struct OutgoingMessage: Sendable {
     public var body: [UInt8]
     /// Who sends; per-sender order holds among messages of one sender to one path.
     public var sender: String
+    /// Who the gateway has found the client to be.
+    public var caller: Envelope.Caller?
     public var delivery: Delivery
     public var idempotencyKey: String?
     /// From now; the default of a call is 30 s. A message whose turn has not begun by then is not run.

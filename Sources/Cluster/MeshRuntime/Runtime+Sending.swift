@@ -37,16 +37,21 @@ extension Runtime {
         // Who only sends waits to hear that it is accepted, however long the message itself may wait.
         let waitLimit = message.waitLimit ?? self.configuration.timeout
         let deadline = MonotonicClock.now + (want == .outcome ? limit ?? waitLimit : min(limit ?? waitLimit, waitLimit))
+        let scope = message.caller?.keyScope ?? []
         var envelope = Envelope(
             Message(
                 id: id, sender: message.sender, body: message.body, deadline: expiry,
-                idempotency: message.idempotencyKey.map { Fingerprint(ofKey: $0, path: message.path) }),
+                idempotency: message.idempotencyKey.map { Fingerprint(ofKey: $0, path: message.path, scope: scope) }),
             kind: kind, priority: message.priority, trace: message.trace)
+        // A token exists only after the gate, and its message must never pass for that of a trusted caller.
+        if let caller = message.caller, caller.user != nil || self.supports(.currentFormats) {
+            envelope.caller = caller
+        }
         let methods = kind == .ask ? self.partitions.hosted.kinds.methods(at: message.path) : nil
         // A read stores nothing, so there is nothing that its key could find again.
         if methods?.role(of: envelope) == .read { envelope.message.idempotency = nil }
         // The key for a system actor may be a user's key for something else, such as a signal.
-        if let key = message.idempotencyKey, let slot = KeySlot(key: key, path: message.path),
+        if let key = message.idempotencyKey, let slot = KeySlot(key: key, path: message.path, scope: scope),
             self.installed.kind(at: message.path) == nil
         {
             envelope.assign(slot, isSupported: self.supports(.currentFormats))

@@ -4,8 +4,8 @@ package import MeshAPI
 package protocol NodeRun: Sendable {
     /// The caller that started the run or its root. Sessions of different owners may have the same name.
     var owner: String? { get }
-    /// Whether an actor has started the run or its root.
-    var isStartedByActor: Bool { get }
+    /// The owner, or the caller of the turn if an actor has started the run or its root.
+    var actsFor: String? { get }
     var user: String? { get }
     var isChild: Bool { get }
     var isTrial: Bool { get }

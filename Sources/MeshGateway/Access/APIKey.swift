@@ -15,6 +15,7 @@ public struct APIKeyRequest: Codable, Sendable {
     public var role: Caller.Role?
     public var namespace: String?
     public var agents: [String]?
+    public var paths: [String]?
     public var requestsPerMinute: Int?
     public var meshRequestsPerMinute: Int?
     public var tokensPerDay: Int?
@@ -26,7 +27,7 @@ public struct APIKeyRequest: Codable, Sendable {
     public init(name: String, role: Caller.Role?) { (self.name, self.role) = (name, role) }
 
     private enum CodingKeys: String, CodingKey, CaseIterable {
-        case name, role, namespace, agents, replace
+        case name, role, namespace, agents, paths, replace
         case requestsPerMinute = "requests_per_minute"
         case meshRequestsPerMinute = "mesh_requests_per_minute"
         case tokensPerDay = "tokens_per_day"
@@ -88,6 +89,7 @@ public struct APIKeyView: Codable, Sendable {
     public var namespace: String?
     public var status: Status
     @Nullable public var agents: [String]?
+    public var paths: [String]?
     @Nullable public var requestsPerMinute: Int?
     public var meshRequestsPerMinute: Int?
     @Nullable public var tokensPerDay: Int?
@@ -99,7 +101,7 @@ public struct APIKeyView: Codable, Sendable {
     public var key: String?
 
     private enum CodingKeys: String, CodingKey {
-        case name, owner, role, namespace, status, agents, created, expires, key
+        case name, owner, role, namespace, status, agents, paths, created, expires, key
         case requestsPerMinute = "requests_per_minute"
         case meshRequestsPerMinute = "mesh_requests_per_minute"
         case tokensPerDay = "tokens_per_day"
@@ -117,6 +119,8 @@ struct APIKey: Codable, Sendable {
     var role: Caller.Role
     var namespace: String?
     var agents: [String]?
+    /// It waits for the version gate, since a node of 0.7.0 would ignore it.
+    var paths: PathScope?
     var requestsPerMinute: Int?
     var meshRequestsPerMinute: Int?
     var tokensPerDay: Int?
@@ -134,13 +138,14 @@ struct APIKey: Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case name, owner, role, namespace, agents, requestsPerMinute, meshRequestsPerMinute, tokensPerDay
-        case userTokensPerDay, created, expires, revoked, updated, hash, earlier
+        case userTokensPerDay, created, expires, revoked, updated, hash, earlier, paths
     }
 
     var caller: Caller {
         var caller = Caller(
             id: self.owner ?? self.name, role: self.role, agents: self.agents, tokensPerDay: self.tokensPerDay)
         caller.namespace = self.namespace
+        caller.paths = self.paths
         caller.userTokensPerDay = self.userTokensPerDay
         return caller
     }
@@ -185,7 +190,7 @@ struct APIKey: Codable, Sendable {
     var view: APIKeyView {
         APIKeyView(
             name: self.name, owner: self.caller.id, role: self.role, namespace: self.namespace, status: self.status,
-            agents: self.agents,
+            agents: self.agents, paths: self.paths?.patterns,
             requestsPerMinute: self.requestsPerMinute, meshRequestsPerMinute: self.meshRequestsPerMinute,
             tokensPerDay: self.tokensPerDay, userTokensPerDay: self.userTokensPerDay, created: wallTime(self.created),
             expires: self.expires.map(wallTime))

@@ -61,6 +61,18 @@ public struct APIKeys: Sendable {
         key.earlier = old == nil ? existing?.nextEarlier : old?.earlier
         key.namespace = request.namespace ?? old?.namespace
         if role != .admin { key.agents = request.agents ?? old?.agents }
+        let usesPaths = role == .invoker || role == .worker
+        if let paths = request.paths {
+            guard usesPaths else {
+                throw MeshError(
+                    .invalidArgument, "the role \(role.rawValue) cannot be limited to paths", hint: "add --role invoker"
+                )
+            }
+            key.paths = try PathScope(parsing: paths)
+            try self.mesh.require(.currentFormats, for: "keys with paths")
+        } else if usesPaths {
+            key.paths = old?.paths
+        }
         key.requestsPerMinute = request.requestsPerMinute ?? old?.requestsPerMinute
         key.meshRequestsPerMinute = request.meshRequestsPerMinute ?? old?.meshRequestsPerMinute
         key.tokensPerDay = request.tokensPerDay ?? old?.tokensPerDay

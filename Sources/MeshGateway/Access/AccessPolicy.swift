@@ -21,6 +21,7 @@ public struct AccessPolicy: Sendable {
     /// Shared by the listeners.
     private let rates = RateLimiter()
     private let fallbackRates = RateLimiter()
+    private let userRates = RateLimiter()
 
     /// Nil for a gateway without a mesh, which has no keys either.
     var namespaces: Namespaces? { self.keys?.namespaces }
@@ -35,7 +36,21 @@ public struct AccessPolicy: Sendable {
             retryAfter: .seconds(1))
     }
 
-    func countOnThisNode(_ credential: Credential) throws(MeshError) { try self.rates.admit(credential) }
+    /// The user comes first, so that one who is over the limit takes nothing from the others of the key.
+    func countOnThisNode(_ credential: Credential) throws(MeshError) {
+        try self.countForUser(credential, requests: 1)
+        try self.rates.admit(credential)
+    }
+
+    func countForUser(_ credential: Credential, requests count: Int) throws(MeshError) {
+        guard let limit = credential.userRequestsPerMinute, let user = credential.caller.userKey else { return }
+        guard count < limit || count == 1 else {
+            throw MeshError(
+                .tooLarge, "the batch has more than the \(limit) messages that a user may send in a minute",
+                hint: "send smaller batches")
+        }
+        try self.userRates.admit(count, of: user, named: "each user", perMinute: limit)
+    }
 
     /// Counts a request against the caller's limits. While the mesh's count cannot be reached, this node keeps its own.
     func count(_ credential: Credential) async throws(MeshError) {

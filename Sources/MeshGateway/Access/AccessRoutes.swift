@@ -50,6 +50,7 @@ public struct AccessRoutes: RouteGroup {
         ]
         let optional: [String: JSONValue?] = [
             "namespace": caller.namespace.map(JSONValue.string),
+            "paths": caller.paths.map { .array($0.patterns.map(JSONValue.string)) },
             "namespaces": credential.namespaces.isEmpty
                 ? nil : JSONValue.array(credential.namespaces.map(JSONValue.string)),
             "added_roles": added.isEmpty ? nil : JSONValue.array(added),
@@ -68,12 +69,12 @@ extension Routes {
                 "method": .string(route.method.rawValue), "path": .string(route.path),
                 "roles": route.access == .anyone ? .null : .array(route.roles.map { .string($0.rawValue) }),
                 "namespaces": .bool(route.isOpenToTeams), "audited": .bool(RouteAudit(route) != nil),
-                "browsers": .bool(route.isOpenToBrowsers),
+                "browsers": .bool(route.isOpenToBrowsers), "actor_tokens": .bool(route.isOpenToActorTokens),
             ]
         }
         let own: JSONValue = [
             "method": "GET", "path": "/v1/routes", "roles": ["admin"], "namespaces": false, "audited": false,
-            "browsers": false,
+            "browsers": false, "actor_tokens": false,
         ]
         let list = self.all.map(entry) + [own]
         self.add(.get, "/v1/routes", label: "routes") { _ in .json(["routes": list]) }

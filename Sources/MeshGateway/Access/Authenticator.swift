@@ -12,6 +12,20 @@ struct Authenticator: Sendable {
     let token: BearerToken?
     let hasTLS: Bool
 
+    static let missingCredential = MeshError(
+        .unauthenticated, "this listener requires a token",
+        hint: "send 'Authorization: Bearer' with an API key, or with the content of DATA/admin.token")
+
+    func lacksCredential(_ headers: HTTPFields) -> Bool { self.token != nil && !headers.contains(.authorization) }
+
+    /// A WebSocket whose first frame may bring the credential begins as an anonymous caller.
+    func credential(of request: Request, on route: Route) async throws -> Credential {
+        guard route.options.contains(.tokenInFrame), self.lacksCredential(request.headers),
+            request.headers.contains(.upgrade)
+        else { return try await self.credential(of: request, for: route.access) }
+        return Credential(caller: .anonymous)
+    }
+
     /// On a route for anyone, credentials that are missing or wrong make an anonymous caller.
     func credential(of request: Request, for access: Route.Access) async throws -> Credential {
         do {
@@ -36,10 +50,11 @@ struct Authenticator: Sendable {
     func admit(_ credential: Credential, to route: Route) async throws -> [Caller] {
         if !route.options.contains(.whileJoining) { try self.policy.requireJoined() }
         guard route.access != .anyone else { return [credential.caller] }
-        guard credential.caller.browser == nil || route.isOpenToBrowsers else {
+        if let browser = credential.caller.browser, !route.isOpen(to: browser) {
+            let reach = browser.chat == nil ? "its own actors and their runs" : "its own conversation"
             throw AccessError(
                 .forbidden, "a browser's token may not use \(route.method.rawValue) \(route.path)",
-                hint: "it reaches only its own conversation; let the application's backend do this")
+                hint: "it reaches only \(reach); let the application's backend do this")
         }
         if !route.options.contains(.uncounted) { try await self.policy.count(credential) }
         return try self.callers(of: credential, on: route)
@@ -49,14 +64,16 @@ struct Authenticator: Sendable {
     func callers(of credential: Credential, on route: Route) throws -> [Caller] {
         let roles = route.roles
         let admitted = credential.callers(for: route).filter {
-            roles.contains($0.role) && ($0.namespace == nil || route.isOpenToTeams)
+            (roles.contains($0.role) || $0.paths != nil && route.isOpenToPaths)
+                && ($0.namespace == nil || route.isOpenToTeams)
         }
         guard admitted.isEmpty else { return admitted }
         try route.admit(credential.caller)
         throw AccessError(
             .forbidden,
             "the role \(credential.caller.role.rawValue) may not use \(route.method.rawValue) \(route.path)",
-            hint: "it needs one of these roles: \(roles.map(\.rawValue).joined(separator: ", "))")
+            hint: "it needs one of these roles: \(roles.map(\.rawValue).joined(separator: ", "))"
+                + (route.isOpenToPaths ? "; or an invoker's key with paths" : ""))
     }
 
     /// The node's URL, without a path, as this request's client reaches it.
@@ -79,11 +96,7 @@ struct Authenticator: Sendable {
             return try await BrowserToken.credential(for: offered, keys: keys)
         }
         guard let token = self.token else { return .admin }
-        guard let header = request.headers[.authorization] else {
-            throw MeshError(
-                .unauthenticated, "this listener requires a token",
-                hint: "send 'Authorization: Bearer' with an API key, or with the content of DATA/admin.token")
-        }
+        guard let header = request.headers[.authorization] else { throw Self.missingCredential }
         if let offered = BearerToken.offered(in: header) {
             if token.matches(offered) { return .admin }
             if let keys = self.policy.keys, offered.hasPrefix(APIKeys.prefix) {

@@ -7,7 +7,7 @@ internal import MeshRunActors
 internal import MeshRuns
 internal import MeshStore
 
-/// A short-lived token with which a web page takes part in one conversation. The mesh does not store it.
+/// A short-lived token with which a web page takes part in one conversation, or uses some actors. The mesh does not store it.
 struct BrowserToken: SealedClaims {
     /// Whose authority it borrows.
     private enum Parent: Codable, Sendable {
@@ -30,19 +30,16 @@ struct BrowserToken: SealedClaims {
     private static let example = #"{"agent": "support", "session": "s1", "user": "ann", "expires_in": 900}"#
 
     private var parent: Parent
-    private var scope: BrowserScope
+    /// A token has one of these two. A node of 0.7.0 takes none without `scope`.
+    private var scope: BrowserScope.Chat?
+    private var actors: ActorGrant?
     /// Milliseconds since 1970.
     private(set) var expires: UInt64
 
     /// From a `POST /v1/tokens`.
     init(_ request: RoutedRequest, for service: AgentService) throws {
-        let body = try request.fields(["agent", "session", "user", "expires_in"], example: Self.example).filter {
-            $0.value != .null
-        }
-        guard let agent = body["agent"]?.string, let session = body["session"]?.string else {
-            throw MeshError(
-                .invalidArgument, "the body needs the strings 'agent' and 'session'", hint: "send \(Self.example)")
-        }
+        let known = ["agent", "session"] + ActorGrant.fields + ["expires_in"]
+        let body = try request.fields(known, example: Self.example).filter { $0.value != .null }
         guard body["user"] == nil || 1...256 ~= body["user"]?.string?.utf8.count ?? 0 else {
             throw MeshError(.invalidArgument, "'user' is a string of 1 to 256 bytes")
         }
@@ -51,7 +48,23 @@ struct BrowserToken: SealedClaims {
         else {
             throw MeshError(.invalidArgument, "'expires_in' is a whole number of seconds from 1 to \(Self.secondsMax)")
         }
-        _ = (try service.agent(agent), try service.path(ofSession: session, agent: agent))
+        if ActorGrant.fields.contains(where: { $0 != "user" && body[$0] != nil }) {
+            guard body["agent"] == nil, body["session"] == nil else {
+                throw MeshError(
+                    .invalidArgument, "a token is for a session or for actors, and the body has fields of both",
+                    hint: "send \(Self.example) or \(ActorGrant.example)")
+            }
+            self.actors = try ActorGrant(body, of: request)
+            try service.engine.mesh.require(.currentFormats, for: "tokens for actors")
+        } else {
+            guard let agent = body["agent"]?.string, let session = body["session"]?.string else {
+                throw MeshError(
+                    .invalidArgument, "the body needs the strings 'agent' and 'session', or the list 'actors'",
+                    hint: "send \(Self.example)")
+            }
+            _ = (try service.agent(agent), try service.path(ofSession: session, agent: agent))
+            self.scope = BrowserScope.Chat(agent: agent, session: session, user: body["user"]?.string)
+        }
         let credential = request.credential
         let caller = request.caller
         let limits = Limits(
@@ -60,7 +73,6 @@ struct BrowserToken: SealedClaims {
         self.parent =
             credential.key.map { .key(name: $0.name, fingerprint: $0.fingerprint) }
             ?? .other(id: caller.id, namespace: caller.namespace, limits: limits)
-        self.scope = BrowserScope(agent: agent, session: session, user: body["user"]?.string)
         self.expires = min(wallClock() + UInt64(seconds) * 1_000, credential.expires ?? .max)
     }
 
@@ -89,8 +101,15 @@ struct BrowserToken: SealedClaims {
                 meshRequestsPerMinute: limits.meshRequestsPerMinute)
         }
         credential.caller.role = .invoker
-        credential.caller.agents = [token.scope.agent]
-        credential.caller.browser = token.scope
+        credential.caller.paths = token.actors?.paths
+        if let grant = token.actors {
+            credential.caller.browser = .actors(user: grant.user, claims: grant.claims)
+            credential.userRequestsPerMinute = grant.requestsPerMinute
+        } else {
+            guard let chat = token.scope else { throw refusal("is not valid") }
+            credential.caller.agents = [chat.agent]
+            credential.caller.browser = .chat(chat)
+        }
         credential.expires = token.expires
         credential.isValid = { [parent = credential.isValid] in wallClock() < token.expires && parent?() != false }
         return credential
@@ -112,10 +131,14 @@ extension Route {
 
     var isOpenToBrowsers: Bool { Self.browsersRoutes.contains("\(self.method.rawValue) \(self.path)") }
 
+    func isOpen(to browser: BrowserScope) -> Bool {
+        browser.chat == nil ? self.isOpenToActorTokens : self.isOpenToBrowsers
+    }
+
     /// Throws unless the session that a browser asks for is its own. `Permissions` decides which runs it sees.
     func checkSession(of request: RoutedRequest) async throws {
         let isNamed = self.path.contains("{session}")
-        guard let scope = request.caller.browser,
+        guard let scope = request.caller.browser?.chat,
             isNamed || self.path.contains("{name}") && request["name"] == scope.agent
         else { return }
         let path = try SessionPath.path(ofSession: scope.session, agent: scope.agent, owner: request.caller.id)
@@ -130,7 +153,7 @@ extension Route {
 
 extension RunCall {
     /// Makes the call one of the browser's session and user. All else about a run is its backend's choice.
-    mutating func confine(to scope: BrowserScope) throws(AccessError) {
+    mutating func confine(to scope: BrowserScope.Chat) throws(AccessError) {
         let own: [String: JSONValue] = [
             "session": .string(scope.session), "user": scope.user.map(JSONValue.string) ?? .null,
         ]

@@ -15,6 +15,8 @@ struct Credential: Sendable {
     /// On each node, and in the whole mesh.
     var requestsPerMinute: Int?
     var meshRequestsPerMinute: Int?
+    /// For the user of a token for actors, on each node.
+    var userRequestsPerMinute: Int?
     /// Milliseconds since 1970.
     var expires: UInt64?
     /// Asked every second while a request is open. Nil if the credential holds for as long as the node runs.

@@ -12,17 +12,26 @@ final class RateLimiter: Sendable {
 
     func admit(_ credential: Credential, at now: ContinuousClock.Instant = .now) throws(MeshError) {
         guard let id = credential.caller.id, let limit = credential.requestsPerMinute else { return }
+        try self.admit(1, of: id, named: id, perMinute: limit, at: now)
+    }
+
+    /// Counts all of the requests, or none.
+    func admit(
+        _ count: Int, of id: String, named name: String, perMinute limit: Int, at now: ContinuousClock.Instant = .now
+    )
+        throws(MeshError)
+    {
         let wait = self.restored.withLock { restored in
             if restored.count >= Self.callersMax {
                 restored = restored.filter { $0.value > now }
                 if restored.count >= Self.callersMax / 2 { restored = [:] }
             }
-            let next = max(restored[id] ?? now, now) + Self.minute / limit
+            let next = max(restored[id] ?? now, now) + Self.minute / limit * count
             if next - now <= Self.minute { restored[id] = next }
             return next - now - Self.minute
         }
         guard wait > .zero else { return }
         throw MeshError(
-            .overloaded, "\(id) is limited to \(limit) requests per minute", hint: "retry later", retryAfter: wait)
+            .overloaded, "\(name) is limited to \(limit) requests per minute", hint: "retry later", retryAfter: wait)
     }
 }

@@ -39,8 +39,9 @@ extension Route {
             + "which shows a model's error too, or ask an admin without a namespace",
     ]
 
-    /// Throws `notFound` if the request's path names something outside the caller's namespace.
+    /// Throws if the request names something outside the caller's paths or namespace.
     func checkTarget(of request: RoutedRequest) throws {
+        try self.checkPaths(of: request)
         guard let namespace = request.caller.namespace else { return }
         func require(_ found: String?, _ target: String) throws(MeshError) {
             guard found != namespace else { return }

@@ -32,19 +32,23 @@ struct MessageRoutes: RouteGroup {
 
     private func send(_ request: RoutedRequest, to path: String) async throws -> Response {
         let message = try self.message(of: request, to: path, isCall: false)
-        let reply = MessageReply(id: try await self.control.send(message).id, body: [])
+        let receipt = try await request.hidingFaults { try await self.control.send(message) }
+        let reply = MessageReply(id: receipt.id, body: [])
         return MessageAnswer(to: message, isCall: false).response(with: reply)
     }
 
     private func call(_ request: RoutedRequest, to path: String) async throws -> Response {
         let message = try self.message(of: request, to: path, isCall: true)
-        return MessageAnswer(to: message, isCall: true).response(with: try await self.control.call(message))
+        let reply = try await request.hidingFaults { try await self.control.call(message) }
+        return MessageAnswer(to: message, isCall: true).response(with: reply)
     }
 
     /// Checks a request of HTTP or of a client's connection, and returns its message.
     func message(of request: RoutedRequest, to path: String, isCall: Bool) throws -> OutgoingMessage {
         var message = try request.message(to: request.actor(at: path), isCall: isCall)
+        let isOfBrowser = request.caller.browser != nil
         do {
+            if isOfBrowser { try self.check(browsers: message, of: request) }
             guard let method = request.query["method"].map(String.init) else {
                 let isBatch = message.isBatch
                 try self.methods?.check(
@@ -61,7 +65,7 @@ struct MessageRoutes: RouteGroup {
         } catch let error as AgentError {
             let status: HTTPResponse.Status =
                 error.code == AgentError.Code.invalidInput.rawValue ? .badRequest : .notFound
-            throw HTTPFailure(status, error.code, error.message, hint: error.hint)
+            throw HTTPFailure(status, error.code, error.message, hint: isOfBrowser ? "" : error.hint)
         }
         return message
     }
@@ -73,9 +77,6 @@ extension RoutedRequest {
         let path = try ActorPath(text)
         guard self.caller.isMeshAdmin || !path.isReserved else {
             throw AccessError(.forbidden, "only an admin may send to a path below /meshnode/")
-        }
-        guard self.caller.agents == nil else {
-            throw AccessError(.forbidden, "a caller that is limited to agents may not send to actors")
         }
         return path
     }
@@ -90,7 +91,13 @@ extension RoutedRequest {
                 hint: "fix the body, or send it as application/octet-stream")
         }
         var message = OutgoingMessage(path: path, body: self.body)
+        message.caller = self.caller.ofMessage
         message.sender = try self.text(.sender) ?? ""
+        guard message.sender.utf8.first != UInt8(ascii: "/") else {
+            throw MeshError(
+                .invalidArgument, "Meshnode-Sender cannot begin with /, since only an actor sends under a path",
+                hint: "choose a name without the slash")
+        }
         message.idempotencyKey = try self.idempotencyKey()
         message.trace = self.trace
         message.timeout = try self.duration(.deadline, max: isCall ? Self.deadlineMax : Self.waitMax)
@@ -119,7 +126,7 @@ extension RoutedRequest {
     }
 
     /// Those that are not empty, without what ends them.
-    fileprivate func lines() throws(MeshError) -> [ArraySlice<UInt8>] {
+    func lines() throws(MeshError) -> [ArraySlice<UInt8>] {
         let isJSONLines = ["x-ndjson", "ndjson", "jsonl", "jsonlines", "x-jsonlines"].contains {
             self.mediaType == "application/" + $0
         }

@@ -11,11 +11,14 @@ package struct WatchRoutes: RouteGroup {
     private static let watchersMax = 1_000
     /// Each of these tries waits for a leader for up to ten seconds.
     private static let failuresMax = 3
+    /// So that the user of a token cannot take the places of all others.
+    private static let usersWatchesMax = 50
 
     private let mesh: any MeshClient
     private let hub: WorkerHub
     private let actors: any ActorOperations
     private let places = Permits(Self.watchersMax)
+    private let usersPlaces = UsersPlaces(Self.usersWatchesMax)
 
     package init(_ mesh: any MeshClient, _ hub: WorkerHub, _ actors: any ActorOperations) {
         self.mesh = mesh
@@ -27,20 +30,22 @@ package struct WatchRoutes: RouteGroup {
         routes.add(.get, "/v1/watch/**", label: "watch", teams: .ownActor, access: .work) { request in
             let (path, caller) = (try ActorPath(request["**"]), request.caller)
             try self.check(caller, mayWatch: path)
+            let usersPlace = try self.usersPlaces.take(for: caller, of: "watches")
             guard let place = self.places.take() else {
                 throw MeshError(
                     .overloaded, "this node serves \(Self.watchersMax) watchers, which is its limit",
                     hint: "use another node, or retry later", retryAfter: .seconds(5))
             }
-            let watch = try await self.actors.watch(path)
+            let watch = try await request.hidingFaults { try await self.actors.watch(path) }
             return .eventStream { stream in
-                defer { place.release() }
+                defer { for held in [place, usersPlace] { held?.release() } }
                 try await self.follow(path, with: watch, as: caller, into: &stream)
             }
         }
     }
 
-    /// An error ends the stream. The client reconnects, and then gets it as a response.
+    /// A watch that has lost its right ends with the reason. After other errors the client reconnects, and then gets
+    /// them as a response.
     private func follow(
         _ path: ActorPath, with watch: ActorWatch, as caller: Caller, into stream: inout EventStream
     ) async throws {
@@ -51,7 +56,11 @@ package struct WatchRoutes: RouteGroup {
                 event = try await watch.next()
                 failures = 0
             } catch is MeshError { failures += 1 }
-            guard (try? self.check(caller, mayWatch: path)) != nil else { return }
+            do { try self.check(caller, mayWatch: path) } catch {
+                let failure = HTTPFailure(unexpected: error)
+                return try await stream.send(
+                    "error", json: ["code": failure.code, "message": failure.message, "hint": failure.hint])
+            }
             guard let event else { continue }
             // An admin of the mesh can read the stored state anyway, and may write it back.
             let json = event.json(showsSecrets: caller.isMeshAdmin)
@@ -60,9 +69,6 @@ package struct WatchRoutes: RouteGroup {
     }
 
     private func check(_ caller: Caller, mayWatch path: ActorPath) throws {
-        guard caller.agents == nil else {
-            throw AccessError(.forbidden, "a caller that is limited to agents may not watch actors")
-        }
         guard !path.isReserved else {
             if caller.isMeshAdmin { return }
             throw AccessError(.forbidden, "only an admin may watch a path below /meshnode/")

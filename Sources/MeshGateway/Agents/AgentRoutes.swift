@@ -37,7 +37,7 @@ public struct AgentRoutes: RouteGroup {
         ) {
             var service = $0.agents(self.engine)
             var call = try RunCall($0, for: service)
-            if let scope = service.caller.browser { try call.confine(to: scope) }
+            if let scope = service.caller.browser?.chat { try call.confine(to: scope) }
             if let owner = $0.value("owner") {
                 service = try await Self.continuing(&call.start, of: owner, as: service)
             }

@@ -17,17 +17,19 @@ final class ClientConnection: Sendable {
     /// The time that a stream has for its last events when the node stops.
     private static let shutdownGrace = Duration.milliseconds(250)
 
-    private let opening: RoutedRequest
+    private let login: ConnectionLogin
     private let service: RequestService
     private let open = Mutex(OpenRequests())
     private let outbox = MessageQueue(bytesMax: 4 << 20)
     /// Each job holds a place of the connection or of the listener, so the stream needs no limit of its own.
     private let jobs = AsyncStream.makeStream(of: Job.self)
 
-    init(openedBy request: RoutedRequest, service: RequestService) {
-        self.opening = request
+    init(_ login: ConnectionLogin, service: RequestService) {
+        self.login = login
         self.service = service
     }
+
+    private var opening: RoutedRequest { self.login.request }
 
     func serve(_ socket: WebSocket) async {
         let limits = [
@@ -53,21 +55,50 @@ final class ClientConnection: Sendable {
         // While the client does not read its answers, this does not read its requests.
         let dispatch: @Sendable ([UInt8]) -> [UInt8] = { message in
             guard !self.outbox.isFull else { return message }
-            self.receive(message)
-            return []
+            return self.receive(message)
         }
         while let messages = try? await socket.receive(dispatching: dispatch), !messages.isEmpty {
-            for message in messages where (try? await self.outbox.waitForRoom()) != nil { self.receive(message) }
+            for message in messages where (try? await self.outbox.waitForRoom()) != nil {
+                var rest = self.receive(message)
+                while !rest.isEmpty { rest = self.receive(await self.takeToken(of: rest)) }
+            }
         }
         self.outbox.finish()
         for id in self.open.withLock({ $0.ids }) { self.cancel(id) }
         self.jobs.continuation.finish()
     }
 
-    private func receive(_ message: [UInt8]) {
+    /// Takes the token in the first line. Returns the other lines, unless the token is refused.
+    private func takeToken(of message: [UInt8]) async -> [UInt8] {
+        let line = message.prefix { $0 != 0x0A }
+        guard case .token(let token)? = try? ClientFrame(Array(line)) else { return [] }
+        do {
+            let (answer, keepsRequests) = try await self.login.accept(token)
+            for id in self.open.withLock({ keepsRequests ? [] : $0.ids }) {
+                self.outbox.append(ResponseFrame(id).end("broken"))
+                self.cancel(id)
+            }
+            self.outbox.append(answer)
+            return Array(message[line.endIndex...])
+        } catch {
+            self.outbox.append(HTTPFailure(unexpected: error).body)
+            self.outbox.finish()
+            return []
+        }
+    }
+
+    /// Returns the lines from the first token on. Checking a token takes a task, and the frames behind it must wait.
+    private func receive(_ message: [UInt8]) -> [UInt8] {
+        var rest: [UInt8] = []
+        self.receive(message, rest: &rest)
+        return rest
+    }
+
+    private func receive(_ message: [UInt8], rest: inout [UInt8]) {
         guard message.count <= Self.messageBytesMax else {
             return self.abort(MeshError(.tooLarge, "a message has more than \(Self.messageBytesMax) bytes"))
         }
+        let isStranger = self.login.allowance != nil
         let lane = self.service.router.messageLane
         let credential = lane?.current(self.opening.credential)
         let start = ContinuousClock.now
@@ -77,6 +108,11 @@ final class ClientConnection: Sendable {
             let frame: ClientFrame
             do { frame = try ClientFrame(Array(line)) } catch { return self.abort(error) }
             switch frame {
+            case .token:
+                rest += message[line.startIndex...]
+                return
+            case .request(let id, _) where isStranger:
+                self.outbox.append(ResponseFrame.failure(id, Authenticator.missingCredential))
             case .invalid(let id, let error): self.outbox.append(ResponseFrame.failure(id, error))
             case .read(let id, let frames):
                 if case .task(let exchange) = self.open.withLock({ $0[id] }) { exchange.confirm(frames: frames) }
@@ -160,12 +196,14 @@ final class ClientConnection: Sendable {
         }
         let exchange = FrameExchange()
         guard self.take(id, frame, heldBy: .task(exchange)) else { return }
+        // A later frame may bring another credential.
+        let (authority, headers) = (self.opening.authority, self.opening.headers)
         self.respond(as: id, in: exchange, holding: permit) {
             var head = HTTPRequest(
-                method: frame.method, scheme: "http", authority: self.opening.authority, path: frame.target,
+                method: frame.method, scheme: "http", authority: authority, path: frame.target,
                 headerFields: frame.headers)
             for name in [.authorization, .namespace, .forwardedProto] as [HTTPField.Name] {
-                head.headerFields[name] = self.opening.headers[name]
+                head.headerFields[name] = headers[name]
             }
             head.headerFields[.contentLength] = String(frame.body.count)
             let request = Request(head: head, body: RequestBody(buffer: ByteBuffer(bytes: frame.body)))

@@ -9,11 +9,20 @@ enum ClientFrame {
     case invalid(UInt64, MeshError)
     case read(UInt64, frames: Int)
     case cancel(UInt64)
+    /// The connection's credential, or its renewal.
+    case token(String)
 
-    /// Throws if the frame has no id.
+    /// Throws if the frame has neither an id nor a token.
     init(_ line: [UInt8]) throws(MeshError) {
-        guard let outline = JSONOutline(of: line, opening: ["headers"]),
-            let id = outline.members["id"].flatMap({ Self.number(line[$0]) }), id > 0
+        let outline = JSONOutline(of: line, opening: ["headers"])
+        if let members = outline?.members, members.count == 1, let range = members["token"] {
+            guard let token = try? JSON.decode(String.self, from: line[range]) else {
+                throw MeshError(.invalidArgument, "a frame's 'token' must be a string")
+            }
+            self = .token(token)
+            return
+        }
+        guard let outline, let id = outline.members["id"].flatMap({ Self.number(line[$0]) }), id > 0
         else {
             throw MeshError(
                 .invalidArgument, "a frame must be a JSON object with a positive integer as its 'id'",

@@ -1,5 +1,6 @@
 internal import HTTPTypes
 internal import Hummingbird
+internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
 internal import MeshJournal
@@ -9,6 +10,9 @@ internal import NIOCore
 /// Hummingbird's router with the gateway's middleware and routes. It turns every request into a response.
 struct GatewayRouter: Sendable {
     let messageLane: MessageLane?
+    let authenticator: Authenticator
+    /// For the clients' connections that have not sent their token yet.
+    let strangerPlaces: Permits
     private let responder: RouterResponder<GatewayContext>
     private let dialects: [any Dialect]
 
@@ -16,6 +20,8 @@ struct GatewayRouter: Sendable {
         _ groups: [any RouteGroup], authenticator: Authenticator, limits: HTTPGateway.Limits,
         metrics: PrometheusRegistry
     ) {
+        self.authenticator = authenticator
+        self.strangerPlaces = Permits(max(1, limits.connectionsMax / 4))
         var routes = Routes()
         let openAPI = OpenAPIRoutes()
         routes.add(openAPI)
@@ -64,7 +70,7 @@ private struct RouteResponder: HTTPResponder {
     @concurrent
     func respond(to request: Request, context: GatewayContext) async throws -> Response {
         let exchange = context.exchange
-        let credential = try await self.authenticator.credential(of: request, for: self.route.access)
+        let credential = try await self.authenticator.credential(of: request, on: self.route)
         // Where a token is required, a page that lacks it reaches only routes that reveal no data.
         if self.authenticator.token == nil, self.route.access != .anyone {
             try Origins(authenticator: self.authenticator).checkHost(of: request)
@@ -123,6 +129,7 @@ private struct RouteResponder: HTTPResponder {
         for caller in callers {
             var request = request
             request.acting = caller
+            request.acting?.onlyReadsRuns = self.route.readsRun
             do {
                 return try await AuditLog.$caller.withValue(caller) {
                     if let audit = self.audit { return try await audit.respond(to: request) }

@@ -65,6 +65,8 @@ package struct Route: Sendable {
         package static let uninterrupted = Options(rawValue: 2)
         /// The request does not count against its caller's rates, since the requests that it carries do.
         package static let uncounted = Options(rawValue: 4)
+        /// A WebSocket may open without a credential. The handler must get one before it serves anything.
+        package static let tokenInFrame = Options(rawValue: 8)
         /// The handler reads the body itself, from `RoutedRequest.upload`, and sets its own limit.
         package static let upload = Options(rawValue: 128)
         /// Like `body`, up to `Limits.largeBodyBytesMax`.

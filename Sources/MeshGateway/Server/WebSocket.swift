@@ -13,7 +13,8 @@ internal import Synchronization
 extension Response {
     /// Switches the request's connection to WebSocket, and closes it when `serve` returns.
     static func webSocket(
-        for request: RoutedRequest, serve: @escaping @Sendable (WebSocket) async -> Void
+        for request: RoutedRequest, within allowance: ReadAllowance? = nil,
+        serve: @escaping @Sendable (WebSocket) async -> Void
     ) async throws -> Response {
         let refusal = MeshError(
             .invalidArgument, "this route takes a WebSocket of version 13, not a plain request",
@@ -35,7 +36,8 @@ extension Response {
         guard let lines = try? await headers.get().map({ "\($0.name): \($0.value)\r\n" }) else { throw refusal }
         connection.takeover = {
             let greeting = "HTTP/1.1 101 Switching Protocols\r\n\(lines.joined())\r\n"
-            guard let socket = try? await WebSocket(on: connection.channel, greeting: greeting) else { return }
+            guard let socket = try? await WebSocket(on: connection.channel, greeting: greeting, within: allowance)
+            else { return }
             await serve(socket)
             await socket.close()
         }
@@ -71,7 +73,7 @@ struct WebSocket: WorkerSocket {
     private let handler: NIOLoopBound<WebSocketHandler>
     private let inbox = MessageQueue(bytesMax: .max)
 
-    fileprivate init(on channel: any Channel, greeting: String) async throws {
+    fileprivate init(on channel: any Channel, greeting: String, within allowance: ReadAllowance?) async throws {
         let inbox = self.inbox
         let traffic = self.traffic
         self.channel = channel
@@ -86,6 +88,7 @@ struct WebSocket: WorkerSocket {
                     maxAccumulatedFrameSize: Self.messageBytesMax), handler,
             ]
             for handler in handlers.reversed() { try pipeline.addHandler(handler, position: channel.plainTextPosition) }
+            if let allowance { try pipeline.addHandler(allowance, position: channel.plainTextPosition) }
             try pipeline.context(handler: encoder).writeAndFlush(NIOAny(ByteBuffer(string: greeting)), promise: nil)
             channel.read()
             return NIOLoopBound(handler, eventLoop: channel.eventLoop)

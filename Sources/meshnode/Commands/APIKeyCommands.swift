@@ -28,6 +28,11 @@ struct APIKeyCreateCommand: DataDirectoryCommand {
     @Option(
         help: ArgumentHelp("Only these agents and models, with * for any text; may be repeated.", valueName: "PATTERN"))
     var agents: [String] = []
+    @Option(
+        help: ArgumentHelp(
+            "Only these actors, with * for a whole segment; may be repeated. An invoker may then call them.",
+            valueName: "PATTERN"))
+    var paths: [String] = []
     @Option(help: ArgumentHelp("On each node.", valueName: "COUNT")) var requestsPerMinute: Int?
     @Option(help: ArgumentHelp("On all nodes together.", valueName: "COUNT")) var meshRequestsPerMinute: Int?
     @Option(help: ArgumentHelp("Model tokens, in the whole mesh.", valueName: "COUNT")) var tokensPerDay: Int?
@@ -48,6 +53,7 @@ struct APIKeyCreateCommand: DataDirectoryCommand {
             request.role = role
         }
         request.agents = self.agents.isEmpty ? nil : self.agents.flatMap { $0.split(separator: ",").map(String.init) }
+        request.paths = self.paths.isEmpty ? nil : self.paths.flatMap { $0.split(separator: ",").map(String.init) }
         request.requestsPerMinute = self.requestsPerMinute
         request.tokensPerDay = self.tokensPerDay
         request.meshRequestsPerMinute = self.meshRequestsPerMinute
@@ -66,7 +72,8 @@ struct APIKeyCreateCommand: DataDirectoryCommand {
                 key.tokensPerDay.map { "\($0) tokens per day" },
                 key.userTokensPerDay.map { "\($0) tokens per day for each end user" },
             ].compactMap(\.self)
-            let agents = key.agents?.joined(separator: ", ") ?? "all agents"
+            let actors = key.paths.map { " and the actors " + $0.joined(separator: ", ") } ?? ""
+            let agents = (key.agents?.joined(separator: ", ") ?? "all agents") + actors
             let terms = [
                 agents + (key.namespace.map { " in the namespace \($0)" } ?? ""),
                 rates.isEmpty ? "no rate limit" : rates.joined(separator: ", "),
@@ -97,11 +104,13 @@ struct APIKeyListCommand: DataDirectoryCommand {
             }
             let hasNamespaces = list.keys.contains { $0.namespace != nil }
             let hasOwners = list.keys.contains { $0.owner ?? $0.name != $0.name }
+            let hasPaths = list.keys.contains { $0.paths != nil }
+            let paths: [Table.Column] = hasPaths ? [.flexible("PATHS", min: 8)] : []
             var table = Table(
                 [
                     .left("NAME"), .left("ROLE"), .left("STATUS"), .flexible("AGENTS", min: 8), .right("REQUESTS/MIN"),
                     .right("TOKENS/DAY"), .left("EXPIRES"),
-                ] + (hasNamespaces ? [.left("NAMESPACE")] : []) + (hasOwners ? [.left("OWNER")] : []))
+                ] + (hasNamespaces ? [.left("NAMESPACE")] : []) + (hasOwners ? [.left("OWNER")] : []) + paths)
             for key in list.keys {
                 var row: [String] = [key.name, key.role.rawValue, key.status.rawValue]
                 row.append(key.agents?.joined(separator: ",") ?? "*")
@@ -110,6 +119,7 @@ struct APIKeyListCommand: DataDirectoryCommand {
                 row.append(key.expires.map { "\($0.prefix(16))Z" } ?? "never")
                 if hasNamespaces { row.append(key.namespace ?? "-") }
                 if hasOwners { row.append(key.owner ?? key.name) }
+                if hasPaths { row.append(key.paths?.joined(separator: ",") ?? "-") }
                 table.add(row)
             }
             printLine(table.text(width: Terminal.width, color: Terminal.hasColor))

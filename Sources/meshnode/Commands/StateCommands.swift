@@ -76,7 +76,7 @@ struct StateWatchCommand: DataDirectoryCommand {
             while true {
                 do {
                     try await node.follow("/v1/watch\(path)") { event in
-                        guard event.data != last else { return }
+                        guard event.kind == "state", event.data != last else { return }
                         last = event.data
                         try self.output.showNext(event.data) {
                             let change = try node.decode(Change.self, from: event.data)

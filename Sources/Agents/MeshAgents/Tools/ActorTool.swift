@@ -83,7 +83,7 @@ public struct ActorTool: Sendable {
     /// Throws if the run has no value for a placeholder.
     func path(in run: RunContext) throws -> String {
         var values = run.variables
-        values[Self.owner] = run.isStartedByActor ? nil : run.owner.map(JSONValue.string)
+        values[Self.owner] = run.actsFor.map(JSONValue.string)
         values["user"] = run.endUser.map { .string($0.name) }
         values["session_id"] = run.session.map(JSONValue.string)
         return try self.path { name in
@@ -93,7 +93,7 @@ public struct ActorTool: Sendable {
             throw AgentError(
                 .invalidContext, "{\(name)} in \(self.pattern) has no value in this run",
                 hint: name == Self.owner
-                    ? "start the run with an API key or a JWT; neither the admin token nor an actor is an owner"
+                    ? "start the run, or call the actor that starts it, with an API key or a JWT"
                     : "it needs a text or a whole number: 'user', 'session_id' or a name in the run's context")
         }
     }

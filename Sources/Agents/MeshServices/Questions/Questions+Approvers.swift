@@ -60,7 +60,9 @@ extension Questions {
         let allowed = question.approvers.map { "only \($0.joined(separator: ", ")) may" }
         // A schedule starts its runs for the caller that has applied it.
         let applier = tags?.labels?[ScheduledRun.nameLabel] == nil ? nil : tags?.firstPayer ?? tags?.payer?.id
-        let owners = [owner, applier ?? owner].map { Caller(id: $0, role: .invoker).credential }
+        let owners = [owner, applier ?? owner, tags?.turnCaller?.id ?? owner].map {
+            Caller(id: $0, role: .invoker).credential
+        }
         if question.excludesOwner == true, owners.contains(name) || name == tags?.starter {
             return AccessError(
                 .forbidden, "\(name) has started the run, so it may not answer question \(question.id)",

@@ -145,6 +145,9 @@ extension PartitionLead {
         var letters = result.letters.map { letter in
             var envelope = letter.envelope
             envelope.message.sender = path.description
+            if envelope.isRequest, !letter.path.isReserved, self.kinds.supportsCurrentFormats {
+                envelope.caller = .actor
+            }
             envelope.replyTo = path
             return Letter(letter.path, envelope, notBefore: letter.notBefore)
         }

@@ -60,8 +60,10 @@ extension Envelope {
     /// Whether an error reaches somebody who can act on it.
     var isErrorHeard: Bool { self.isAwaited || !self.isReplayable }
 
-    /// The size of the message and its callbacks.
-    var byteCount: Int { self.message.byteCount + (self.callbacks?.encodedByteCount ?? 0) }
+    /// The size of the message, its callbacks and its caller.
+    var byteCount: Int {
+        self.message.byteCount + (self.callbacks?.encodedByteCount ?? 0) + (self.caller?.encodedByteCount ?? 0)
+    }
 }
 
 // Flags (1: on reply, 2: on error, 4: the sender waits), and then the callbacks that they name.

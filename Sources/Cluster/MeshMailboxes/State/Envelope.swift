@@ -44,6 +44,8 @@ public struct Envelope: Hashable, Sendable {
     public var message: Message
     public var kind: Kind
     public var priority: Priority
+    /// Nil for the admin token, a tick and an answer, and for a message from before the version gate.
+    public var caller: Caller?
     /// The actor that hears what became of it: of what it asked the answer, of what it told only that it failed. Nil if the
     /// sender is none.
     public var replyTo: ActorPath?

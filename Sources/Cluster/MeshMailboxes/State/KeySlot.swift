@@ -21,7 +21,9 @@ public struct KeySlot: Hashable, Sendable {
     ///
     /// Actors share a slot only if their paths have the same first segment. Their namespace would be a closer scope, but
     /// nodes can disagree on it, and a repeat must find its record through every node.
-    public init?(key: String, path: ActorPath) {
+    ///
+    /// - Parameter scope: see `Envelope.Caller.keyScope`.
+    public init?(key: String, path: ActorPath, scope: [UInt8] = []) {
         guard key.utf8.first == UInt8(ascii: "~") else { return nil }
         let parts = key.utf8.dropFirst().split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
         guard parts.count == 3, parts[0].count == 32,
@@ -30,7 +32,8 @@ public struct KeySlot: Hashable, Sendable {
             let number = Self.decimal(parts[2], below: Self.numbersMax), number > 0
         else { return nil }
         // The text of an ordinary key's fingerprint begins with a slash, so the two never meet.
-        var name = Array(key.utf8[..<parts[2].startIndex])
+        var name = scope
+        name += key.utf8[..<parts[2].startIndex]
         name += path.description.utf8.dropFirst().prefix { $0 != UInt8(ascii: "/") }
         self.init(record: Fingerprint(of: name), number: number)
     }
@@ -43,6 +46,17 @@ public struct KeySlot: Hashable, Sendable {
         else { return nil }
         let value = digits.reduce(0 as UInt64) { 10 * $0 + UInt64($1 - UInt8(ascii: "0")) }
         return value < limit ? value : nil
+    }
+}
+
+extension Fingerprint {
+    /// - Parameter scope: see `Envelope.Caller.keyScope`.
+    public init(ofKey key: String, path: ActorPath, scope: [UInt8]) {
+        guard !scope.isEmpty else {
+            self.init(ofKey: key, path: path)
+            return
+        }
+        self.init(of: scope + Array(path.description.utf8) + [0] + Array(key.utf8))
     }
 }
 

@@ -82,7 +82,9 @@ package struct Permissions: CallerService {
         tags.userTokensPerDay = self.caller.userTokensPerDay
         tags.payer = start.payer
         tags.starter = start.starter
-        if let actor = start.actor, self.service.namespaces.mesh.supports(.currentFormats) { tags.actor = actor }
+        if let actor = start.actor, self.service.namespaces.mesh.supports(.currentFormats) {
+            (tags.actor, tags.turnCaller) = (actor, start.turnCaller)
+        }
         if start.acceptsPartial || start.isUnstored, self.service.namespaces.mesh.supports(.currentFormats) {
             tags.acceptsPartial = start.acceptsPartial ? true : nil
             tags.isUnstored = start.isUnstored ? true : nil
@@ -143,7 +145,8 @@ package struct Permissions: CallerService {
 
     package func maySee(_ record: RunRecord) -> Bool {
         guard self.caller.sees(namespace: record.tags?.namespace) else { return false }
-        if let browser = self.caller.browser { return record.owner == self.caller.id && browser.covers(record) }
+        if let browser = self.caller.browser { return browser.covers(record, for: self.caller) }
+        if self.caller.onlyReadsRuns, let id = self.caller.id, record.tags?.turnCaller?.id == id { return true }
         guard self.caller.role != .approver || record.open?.questions != nil else { return false }
         return self.caller.maySee(runOf: record.agent, owner: record.owner)
     }

@@ -71,6 +71,8 @@ struct ActorStarter: SharedHandler {
         (start.actor, start.callbacks) = (request.actor, request.callbacks)
         if !trace.isEmpty { start.callbacks?.trace = trace }
         start.isNeverResent = true
+        start.user = start.user ?? request.callerUser
+        start.turnCaller = request.callerName.map { TurnCaller(id: $0, isToken: request.callerUser != nil) }
         var service = self.engine.service(for: self.caller(of: request))
         service.trace = trace
         do {
@@ -120,7 +122,7 @@ extension Caller {
     var workerKey: WorkerKey? {
         guard var key = self.id.map(WorkerKey.init(id:)) else { return nil }
         (key.tokensPerDay, key.userTokensPerDay) = (self.tokensPerDay, self.userTokensPerDay)
-        (key.namespace, key.isLimited) = (self.namespace, self.agents != nil)
+        (key.namespace, key.isLimited) = (self.namespace, self.agents != nil || self.paths != nil)
         return key
     }
 }

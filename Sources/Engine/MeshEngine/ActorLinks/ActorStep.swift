@@ -18,7 +18,7 @@ struct ActorStep {
     private let call: ActorCall
     private let key: String
     private let attempt: Attempt
-    /// The worker that asks for it has an API key that is limited to agents.
+    /// The worker that asks for it has an API key that is limited to agents or paths.
     private let isOfLimitedWorker: Bool
 
     init(_ call: ActorCall, at key: String, of attempt: Attempt, isOfLimitedWorker: Bool = false) {
@@ -100,7 +100,7 @@ struct ActorStep {
         }
         guard !self.isOfLimitedWorker else {
             throw AgentError(
-                .notPermitted, "a worker whose key is limited to agents may not send to actors",
+                .notPermitted, "a worker whose key is limited to agents or paths may not call actors as a step",
                 hint: "start the worker with another key")
         }
         let waits = call.waits != false

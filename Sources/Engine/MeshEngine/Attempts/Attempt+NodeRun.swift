@@ -9,7 +9,7 @@ internal import Synchronization
 extension Attempt: NodeRun {
     package var isChild: Bool { self.record.parent != nil && !self.isEvaluated }
     package var owner: String? { self.record.owner }
-    package var isStartedByActor: Bool { self.record.tags?.actor != nil }
+    package var actsFor: String? { self.record.actsFor }
     package var user: String? { self.record.tags?.user }
     package var isTrial: Bool { self.record.isTrial }
     package var sortsMappings: Bool { self.record.tags?.keepsOrder != true }

@@ -6,7 +6,7 @@ internal import Synchronization
 // What agents in the daemon use most of their `NodeRun`.
 extension RunContext {
     package var owner: String? { self.host.node?.owner }
-    package var isStartedByActor: Bool { self.host.node?.isStartedByActor == true }
+    package var actsFor: String? { self.host.node?.actsFor }
     package var endUser: EndUser? { self.host.node?.user.map { EndUser($0, owner: self.owner) } }
     package var isTrial: Bool { self.host.node?.isTrial == true }
     package var files: [ChatFile] { self.host.node?.inputFiles ?? [] }

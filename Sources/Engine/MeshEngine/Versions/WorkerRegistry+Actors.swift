@@ -181,5 +181,6 @@ extension WorkerRegistry {
 extension ActorCode {
     fileprivate func has(_ contract: ActorContract?) -> Bool {
         self.version == contract?.version && self.methods == contract?.methods?.map(\.name)
+            && self.browser == contract?.browserMethods
     }
 }

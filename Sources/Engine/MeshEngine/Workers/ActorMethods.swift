@@ -6,8 +6,8 @@ public import MeshWorkers
 
 /// Checks the call of an actor's method before its message is accepted.
 public struct ActorMethods: Sendable {
-    private let mesh: any MeshClient
-    private let hub: WorkerHub
+    let mesh: any MeshClient
+    let hub: WorkerHub
 
     public init(mesh: any MeshClient, hub: WorkerHub) {
         self.mesh = mesh

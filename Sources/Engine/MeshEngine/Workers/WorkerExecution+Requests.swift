@@ -133,6 +133,7 @@ extension NodeFrame.Run {
         self.session = record.session
         self.owner = record.owner
         self.actor = record.tags?.actor
+        if self.actor != nil { self.actorOwner = record.actsFor.map(JSONValue.string) ?? JSONValue.null }
         self.parent = record.parent?.run
         self.labels = record.tags?.labels
         self.user = record.tags?.user

@@ -220,6 +220,11 @@ public struct WorkerRegistry: Sendable {
                     "ask an admin to apply a Schedule, or a Flow with the channel; a team's channel takes ${secret:NAME}"
             )
         }
+        guard caller.paths == nil || hello.actors?.isEmpty != false else {
+            throw MeshError(
+                .unauthenticated, "\(caller.id ?? "") may not serve actors",
+                hint: "it is limited to paths, and an actor can send to any other; use a key without paths")
+        }
         guard let patterns = caller.agents else { return }
         let names = (hello.agents ?? []).map { $0["name"]?.string ?? "" }
         let refused = names.first { !caller.mayUse($0) }.map { "the agent '\($0.prefix(64))'" }

@@ -1,30 +1,54 @@
 internal import MeshAPI
+internal import MeshCore
 package import MeshRuns
 internal import MeshStore
 
-/// All that a browser's token reaches: one session of one agent, as one end user. Tokens hold it, so it is a stored format.
-package struct BrowserScope: Codable, Sendable {
+/// What a browser's token is for.
+package enum BrowserScope: Sendable {
+    /// One session of one agent, as one end user. Tokens hold it, so it is a stored format.
+    package struct Chat: Codable, Equatable, Sendable {
+        package var agent: String
+        package var session: String
+        package var user: String?
+
+        private enum CodingKeys: String, CodingKey { case agent, session, user }
+
+        package init(agent: String, session: String, user: String?) {
+            self.agent = agent
+            self.session = session
+            self.user = user
+        }
+    }
+
+    case chat(Chat)
+    /// The actors of `Caller.paths`. The claims are a JSON object, or empty.
+    case actors(user: String, claims: String)
+
     /// What a browser gets in place of an error's message.
     static let failure = "the agent could not finish this"
     /// What a browser gets in place of a text that may quote such a message.
     static let withheld = "[not shown]"
 
-    package var agent: String
-    package var session: String
-    package var user: String?
+    package var chat: Chat? { if case .chat(let chat) = self { chat } else { nil } }
 
-    private enum CodingKeys: String, CodingKey { case agent, session, user }
-
-    package init(agent: String, session: String, user: String?) {
-        self.agent = agent
-        self.session = session
-        self.user = user
+    package var user: String? {
+        switch self {
+        case .chat(let chat): chat.user
+        case .actors(let user, _): user
+        }
     }
 
     /// The runs below a turn are the agent's own business.
-    package func covers(_ record: RunRecord) -> Bool {
-        record.agent == self.agent && record.session == self.session && record.parent == nil
-            && record.tags?.user ?? self.user == self.user
+    package func covers(_ record: RunRecord, for caller: Caller) -> Bool {
+        guard record.parent == nil else { return false }
+        switch self {
+        case .chat(let chat):
+            return record.owner == caller.id && record.agent == chat.agent && record.session == chat.session
+                && record.tags?.user ?? chat.user == chat.user
+        case .actors(let user, _):
+            guard let actor = record.actor.flatMap({ try? ActorPath($0) }) else { return false }
+            return caller.paths?.contains(actor) == true && record.tags?.user?.utf8.elementsEqual(user.utf8) == true
+        }
     }
 }
 

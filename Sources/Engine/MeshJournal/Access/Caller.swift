@@ -14,6 +14,8 @@ public struct Caller: Sendable {
     public var role: Role
     /// Patterns for the names of agents and served models, in which `*` matches any text. Nil allows all.
     public var agents: [String]?
+    /// The only actors that it reaches. With them, an invoker uses actors too.
+    package var paths: PathScope?
     /// In and out, in the whole mesh, for each day in UTC.
     public var tokensPerDay: Int?
     /// The same for each of its end users.
@@ -27,6 +29,8 @@ public struct Caller: Sendable {
     package var browser: BrowserScope?
     /// Whether it stands for a run that is a `Trial`.
     package var isTrial = false
+    /// Its request only shows a run, so it also sees those that actors have started in its turns.
+    package var onlyReadsRuns = false
 
     public init(id: String?, role: Role, agents: [String]? = nil, tokensPerDay: Int? = nil) {
         self.id = id

@@ -39,6 +39,7 @@ public struct RunStart: Sendable {
     /// See `RunRecord.actor`.
     @Boxed package var actor: String? = nil
     @Boxed package var callbacks: RunCallbacks? = nil
+    @Boxed package var turnCaller: TurnCaller? = nil
     /// See `RunTags.payer`.
     package var payer: Payer?
     /// See `RunTags.starter`.

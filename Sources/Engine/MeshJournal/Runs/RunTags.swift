@@ -40,6 +40,8 @@ package struct RunTags: Codable, Equatable, Sendable {
     package var base: String?
     /// The actor that has started the run or its root. The owner is then a worker's key, which stands for no caller.
     package var actor: String?
+    /// The client whose message that actor's turn had. It may read the run.
+    package var turnCaller: TurnCaller?
     /// `RunStart.acceptsPartial`. Children do not inherit this.
     package var acceptsPartial: Bool?
     /// `RunStart.isUnstored`.
@@ -77,7 +79,7 @@ package struct RunTags: Codable, Equatable, Sendable {
         case labels, priority, user, userTokensPerDay, payer, firstPayer, namespace, reach, evaluation, failsFast,
             isSuspect,
             isGuarded, guardedBy, uninvited, callers
-        case base, starter, actor, acceptsPartial, isUnstored, keepsOrder
+        case base, starter, actor, acceptsPartial, isUnstored, keepsOrder, turnCaller
     }
 
     /// Nil if the call has none.

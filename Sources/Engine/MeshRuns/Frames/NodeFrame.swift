@@ -24,6 +24,8 @@ package enum NodeFrame: Sendable {
         @Nullable package var owner: String?
         /// The actor that has started the run or its root.
         package var actor: String?
+        /// With `actor`: the name of the caller of its turn, or null.
+        package var actorOwner: JSONValue?
         @Nullable package var parent: String?
         @Nullable package var traceparent: String?
         package var labels: [String: String]?
@@ -55,6 +57,7 @@ package enum NodeFrame: Sendable {
         private enum CodingKeys: String, CodingKey {
             case agent, run, attempt, input, context, ephemeral, session, owner, parent, traceparent, labels, user
             case files, workspace, changed, undo, earlier, retries, order, diagnostics, conversation, grant, actor
+            case actorOwner = "actor_owner"
             case derivesKeys = "derives_keys"
             case keepsAnswers = "keeps_answers"
         }

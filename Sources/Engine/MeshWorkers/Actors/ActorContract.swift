@@ -11,6 +11,8 @@ public struct ActorContract: Codable, Hashable, Sendable {
         public var inputSchema: JSONValue?
         public var outputSchema: JSONValue?
         public var readonly: Bool?
+        /// Whether a browser's token may call it.
+        public var browser: Bool?
 
         /// The method with the schema that its code declares, in place of the wider one that the node enforces.
         public var shown: Method {
@@ -20,7 +22,7 @@ public struct ActorContract: Codable, Hashable, Sendable {
         }
 
         private enum CodingKeys: String, CodingKey {
-            case name, description, readonly
+            case name, description, readonly, browser
             case inputSchema = "input_schema"
             case outputSchema = "output_schema"
         }
@@ -83,6 +85,16 @@ public struct ActorContract: Codable, Hashable, Sendable {
 
     var reads: [String]? { self.methods?.filter { $0.readonly == true }.map(\.name) }
     var methodSet: MethodSet? { self.reads.map(MethodSet.init) }
+
+    /// Nil if no method is open to browsers.
+    package var browserMethods: [String]? {
+        let names = self.methods?.filter { $0.browser == true }.map(\.name)
+        return names == [] ? nil : names
+    }
+
+    package func isOpenToBrowsers(_ method: String) -> Bool {
+        self.methods?.contains { $0.browser == true && $0.name.utf8.elementsEqual(method.utf8) } == true
+    }
 
     public func check(of actor: String) throws(MeshError) {
         guard let complaint = self.complaint else { return }

@@ -124,6 +124,7 @@ struct ActorLinker: Sendable {
             case _ where route.suspicion > 0 && self.hub.hasWorker(for: route):
                 "its message may crash workers, and waits until it can run apart from other such messages"
             case .method(let name): "no attached worker of the actor \(route.name) has the method '\(name)'"
+            case .browserMethod(let name): "no attached worker of the actor \(route.name) opens '\(name)' to browsers"
             case .methods: "no attached worker of the actor \(route.name) has methods"
             case .nothing: "no worker serves the actor \(route.name)"
             }

@@ -10,6 +10,8 @@ public struct ActorCode: Codable, Hashable, Sendable {
     public var methods: [String]?
     /// Those that only read.
     var reads: [String]?
+    /// Those that a browser's token may call.
+    package var browser: [String]?
     /// In milliseconds.
     var timeout: UInt32?
     var isTransactional: Bool
@@ -23,12 +25,13 @@ public struct ActorCode: Codable, Hashable, Sendable {
         self.version = contract.version
         self.methods = contract.methods?.map(\.name)
         self.reads = contract.reads
+        self.browser = contract.browserMethods
         self.timeout = contract.turnMilliseconds
         self.isTransactional = contract.retryPolicy != nil
     }
 
     private enum CodingKeys: String, CodingKey {
-        case path, version, methods, reads
+        case path, version, methods, reads, browser
         case timeout = "timeout_ms"
         case isTransactional = "retries"
     }
@@ -42,9 +45,15 @@ public struct ActorRoute: Codable, Hashable, Sendable {
         /// A class that has methods. Those of timers and callbacks are not declared.
         case methods
         case method(String)
+        /// A token's message needs code that has opened its method to browsers.
+        case browserMethod(String)
 
         /// An unknown method goes to any class with methods, which refuses it.
         init(_ envelope: Envelope, to spec: WorkerActorSpec) {
+            guard !envelope.isFromToken else {
+                self = .browserMethod(Self.method(in: envelope.message.body) ?? "")
+                return
+            }
             guard let known = spec.versions?.methods, !known.isEmpty else {
                 self = .nothing
                 return
@@ -70,11 +79,19 @@ public struct ActorRoute: Codable, Hashable, Sendable {
             return jsonMembers(of: body)?["$method"].flatMap { try? JSON.decode(String.self, from: body[$0]) }
         }
 
+        var methodName: String? {
+            switch self {
+            case .nothing, .methods: nil
+            case .method(let name), .browserMethod(let name): name
+            }
+        }
+
         func isMet(by code: ActorCode?) -> Bool {
             switch self {
             case .nothing: true
             case .methods: code?.methods != nil
             case .method(let name): code?.methods?.contains(name) == true
+            case .browserMethod(let name): code?.browser?.contains(name) == true
             }
         }
     }

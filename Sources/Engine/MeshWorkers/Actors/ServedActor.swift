@@ -32,6 +32,12 @@ final class ServedActor: Sendable {
         return need == .nothing && self.methods != nil && (isEarly || order.isRead) ? .methods : need
     }
 
+    /// Whether the turn is a token's, and the actor's present code has closed its method to browsers.
+    func isClosed(to order: TurnOrder) -> Bool {
+        guard order.envelope.isFromToken else { return false }
+        return self.spec.contract?.isOpenToBrowsers(self.need(of: order).methodName ?? "") != true
+    }
+
     /// The id under which the code sees the message.
     func visibleID(of order: TurnOrder, in code: ActorCode?) -> MessageID {
         guard code?.methods != nil, let methods = self.methods else { return order.envelope.message.id }
@@ -96,7 +102,8 @@ final class ServedActor: Sendable {
             throw refusal("the namespace of \(order.path) has no actor at \(sending.path)")
         }
         if let starts = answer.starts {
-            let origin = TurnStarts.Origin(message: order.envelope.message.id, key: answer.key)
+            let origin = TurnStarts.Origin(
+                message: order.envelope.message.id, key: answer.key, caller: order.envelope.caller)
             turn.sendings += try TurnStarts.sendings(starts, of: origin, at: order.path)
         }
         guard order.isRead else { return turn }

@@ -8,6 +8,7 @@ enum TurnStarts {
         var message: MessageID
         /// Nil for the admin token.
         var key: WorkerKey?
+        var caller: Envelope.Caller?
     }
 
     private static let countMax = 256
@@ -47,12 +48,16 @@ package struct TurnStart: Codable, Sendable {
     package var onError: String?
     /// The note of the input, as JSON.
     package var exact: String?
+    /// The credential that has sent the turn's message, and the user of a token.
+    package var callerName: String?
+    package var callerUser: String?
     /// How often the starter has put it off.
     package var tries = 0
     /// JSON, which follows the other fields on a line of its own.
     package var input: [UInt8] = []
 
     private enum CodingKeys: String, CodingKey {
+        case callerName, callerUser
         case actor, message, index, key, agent, session, onReply, onError, tries, exact
     }
 
@@ -75,6 +80,7 @@ package struct TurnStart: Codable, Sendable {
         self.actor = actor.description
         self.message = origin.message.description
         self.index = index
+        (self.callerName, self.callerUser) = (origin.caller?.name, origin.caller?.user?.name)
         self.key = origin.key
         self.agent = agent
         self.session = try fields.string("session", bytesMax: 1_024)

@@ -212,7 +212,7 @@ struct TurnWindow: Sendable {
         self.laneNumbers[key] = self.lanes.count
         // A message that names no declared method may be for any function.
         var isThreaded = self.threaded[key.actor] != nil
-        if case .method(let name) = key.need { isThreaded = self.threaded[key.actor]?.contains(name) == true }
+        if let name = key.need.methodName { isThreaded = self.threaded[key.actor]?.contains(name) == true }
         self.lanes.append(TurnLane(key, isThreaded: isThreaded, at: now))
         return self.lanes.count - 1
     }

@@ -103,6 +103,9 @@ struct WorkerActivation: Sendable {
     mutating func sendTurns(in runner: WorkerRunner) {
         self.linker.link?.flush()
         if self.isWaiting, self.phase != .up || self.linker.link == nil { self.stopWaiting() }
+        while self.sentCount == 0, self.phase == .up, let order = self.turns.first, self.actor.isClosed(to: order) {
+            self.finish(.failure(.closedToBrowsers(order.path)))
+        }
         if self.sentCount == 0, !self.turns.isEmpty, !self.linker.isSearching, !self.isWaiting {
             self.begin(in: runner)
         }

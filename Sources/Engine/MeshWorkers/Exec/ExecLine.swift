@@ -54,6 +54,7 @@ public enum ExecLine {
         // A timer's message is from nobody, and has its name in the place.
         append(text: envelope.kind == .timer ? "" : message.sender, as: "sender", to: &line)
         if envelope.kind == .timer { append(text: message.sender, as: "timer", to: &line) }
+        if envelope.caller != nil { append(callerOf: envelope, to: &line) }
         if let id = envelope.inReplyTo { append(text: id.description, as: "in_reply_to", to: &line) }
         if !envelope.reference.isEmpty { append(text: envelope.reference, as: "ref", to: &line) }
         if !envelope.trace.isEmpty { append(text: envelope.trace, as: "traceparent", to: &line) }
@@ -73,6 +74,18 @@ public enum ExecLine {
         }
         line += "}\n".utf8
         return line
+    }
+
+    private static func append(callerOf envelope: Envelope, to line: inout [UInt8]) {
+        append(name: "caller", to: &line)
+        let start = line.count
+        for case (let name, let text?) in envelope.callerTexts { append(text: text, as: name, to: &line) }
+        if let claims = envelope.caller?.user?.claims, !claims.isEmpty {
+            append(Array(claims.utf8), as: "claims", to: &line)
+        }
+        // A caller has at least one member, which begins with a comma.
+        line[start] = UInt8(ascii: "{")
+        line.append(UInt8(ascii: "}"))
     }
 
     private static func append(_ json: [UInt8], as member: String, to line: inout [UInt8]) {

@@ -38,6 +38,7 @@ struct ExecProcess: ActorHandler, Sendable {
     func handle(
         _ envelope: Envelope, as messageTry: MessageTry?, path: ActorPath, state: inout ActorState
     ) async throws(TurnFailure) -> TurnAnswer {
+        guard !envelope.isFromToken else { throw .closedToBrowsers(path) }
         let id = envelope.message.id.description
         // Cancelled when this scope ends.
         async let _ = self.killAfterTimeout()

@@ -4,10 +4,10 @@ public import MeshRuns
 // What a run knows of its caller and its session.
 extension RunContext {
     /// The name of the API key that started the run or its root, or `jwt:` and a JWT's subject. Nil for the admin token,
-    /// and in one process. If an actor started the run, it is `actor:` and the actor's path.
+    /// and in one process. If an actor started the run, it is the caller of that turn, and nil unless that was a key
+    /// or a JWT.
     public var owner: String? {
-        guard let actor = self.worker?.start.actor else { return self.worker?.start.owner }
-        return "actor:" + actor
+        self.worker?.start.actor == nil ? self.worker?.start.owner : self.worker?.start.actorOwner?.string
     }
 
     /// The files that Python agents have below `/state`.

@@ -1,6 +1,6 @@
 public import MeshCore
 
-// kind, priority, flags, [reply to], [in reply to], [trace], [reference], [callbacks], [slot], message.
+// kind, priority, flags, [caller], [reply to], [in reply to], [trace], [reference], [callbacks], [slot], message.
 extension Envelope {
     /// As its mailbox holds it.
     public func encoded() -> [UInt8] {
@@ -12,6 +12,7 @@ extension Envelope {
     /// The number of bytes that `encoded()` returns.
     public var encodedByteCount: Int {
         var count = 3 + self.message.encodedByteCount
+        if let caller = self.caller { count += caller.encodedByteCount }
         if let path = self.replyTo { count += 2 + path.description.utf8.count }
         if self.inReplyTo != nil { count += 16 }
         if !self.trace.isEmpty { count += 1 + self.trace.utf8.count }
@@ -33,7 +34,8 @@ extension Envelope {
         static let reference: UInt8 = 8
         static let callbacks: UInt8 = 16
         static let slot: UInt8 = 32
-        static let all: UInt8 = 63
+        static let caller: UInt8 = 128
+        static let all: UInt8 = 63 | caller
     }
 }
 
@@ -44,6 +46,7 @@ extension WireWriter {
         self.write(envelope.kind.rawValue)
         self.write(envelope.priority.rawValue)
         var flags: UInt8 = 0
+        if envelope.caller != nil { flags |= Envelope.Flags.caller }
         if envelope.replyTo != nil { flags |= Envelope.Flags.replyTo }
         if envelope.inReplyTo != nil { flags |= Envelope.Flags.inReplyTo }
         if !envelope.trace.isEmpty { flags |= Envelope.Flags.trace }
@@ -51,6 +54,7 @@ extension WireWriter {
         if envelope.callbacks != nil { flags |= Envelope.Flags.callbacks }
         if envelope.slot != nil { flags |= Envelope.Flags.slot }
         self.write(flags)
+        if let caller = envelope.caller { self.write(caller) }
         if let path = envelope.replyTo { self.write(path) }
         if let id = envelope.inReplyTo { self.write(id) }
         if !envelope.trace.isEmpty { self.write(shortText: envelope.trace) }
@@ -84,6 +88,7 @@ extension WireReader {
         let flagsAt = self.offset
         let flags = try self.read(UInt8.self)
         guard flags & ~Envelope.Flags.all == 0 else { throw WireError(.invalidValue, at: flagsAt) }
+        let caller = flags & Envelope.Flags.caller == 0 ? nil : try self.caller()
         let replyTo = flags & Envelope.Flags.replyTo == 0 ? nil : try self.actorPath()
         let inReplyTo = flags & Envelope.Flags.inReplyTo == 0 ? nil : try self.messageID()
         let trace = flags & Envelope.Flags.trace == 0 ? "" : try self.writtenText()
@@ -98,6 +103,7 @@ extension WireReader {
             message, kind: kind, priority: priority, replyTo: replyTo, inReplyTo: inReplyTo, reference: reference,
             trace: trace)
         (envelope.callbacks, envelope.slot) = (callbacks, slot)
+        envelope.caller = caller
         return envelope
     }
 
