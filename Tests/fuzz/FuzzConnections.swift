@@ -10,7 +10,7 @@ import MeshCore
     case .request(let id, let request):
         response = ResponseFrame.whole(id, status: .ok, headers: request.headers, body: request.body)
     case .invalid(let id, let error): response = ResponseFrame.failure(id, error)
-    case .read, .cancel, nil: return
+    case .read, .cancel, .token, nil: return
     }
     require(
         isJSON(response) && !response.contains(0x0A) && String(validating: response, as: UTF8.self) != nil,

@@ -8,10 +8,10 @@ public struct ActorCode: Codable, Hashable, Sendable {
     public var path: String
     public var version: String?
     public var methods: [String]?
-    /// Those that only read.
-    var reads: [String]?
     /// Those that a browser's token may call.
     package var browser: [String]?
+    /// Those that only read.
+    var reads: [String]?
     /// In milliseconds.
     var timeout: UInt32?
     var isTransactional: Bool
@@ -24,16 +24,17 @@ public struct ActorCode: Codable, Hashable, Sendable {
         self.path = path.shapeText
         self.version = contract.version
         self.methods = contract.methods?.map(\.name)
-        self.reads = contract.reads
         self.browser = contract.browserMethods
+        self.reads = contract.reads
         self.timeout = contract.turnMilliseconds
         self.isTransactional = contract.retryPolicy != nil
     }
 
     private enum CodingKeys: String, CodingKey {
-        case path, version, methods, reads, browser
+        case path, version, methods, reads
         case timeout = "timeout_ms"
         case isTransactional = "retries"
+        case browser
     }
 }
 
