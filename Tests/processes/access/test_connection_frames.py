@@ -2,7 +2,6 @@
 
 import base64
 import contextlib
-import itertools
 import json
 import random
 import sys
@@ -10,7 +9,7 @@ import sys
 from websockets.exceptions import ConnectionClosed, InvalidStatus
 from websockets.sync.client import connect
 
-from access_support import WEBSOCKET, AccessCase
+from access_support import WEBSOCKET, AccessCase, Frames
 from support import PATIENCE, wait_until
 
 # Answers once the file that the message names exists.
@@ -22,29 +21,6 @@ for line in sys.stdin:
         time.sleep(0.02)
     print(json.dumps({"id": message["id"], "reply": 1}), flush=True)
 """
-
-
-class Frames:
-    def __init__(self, socket):
-        self.socket, self.ids, self.unread = socket, itertools.count(1), []
-        self.limits = self.receive()
-
-    def send(self, *frames):
-        """Sends one message, and returns the ids of its frames."""
-        frames = [{"id": next(self.ids), **frame} for frame in frames]
-        self.socket.send("\n".join(json.dumps(frame, separators=(",", ":")) for frame in frames))
-        return [frame["id"] for frame in frames]
-
-    def receive(self):
-        if not self.unread:
-            self.unread = [json.loads(line) for line in self.socket.recv(PATIENCE).split("\n")]
-        return self.unread.pop(0)
-
-    def ask(self, *frames):
-        """The responses, which must each have one frame, in the order of the requests."""
-        ids = self.send(*frames)
-        answers = {frame["id"]: frame for frame in (self.receive() for _ in ids)}
-        return [answers[number] for number in ids]
 
 
 def post(path, body, **headers):

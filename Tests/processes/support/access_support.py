@@ -4,6 +4,7 @@ import contextlib
 import datetime
 import http.client
 import ipaddress
+import itertools
 import json
 import ssl
 from urllib.parse import urlsplit
@@ -38,6 +39,31 @@ def write_certificate(folder, name, address, *hosts):
     paths[0].write_bytes(certificate.public_bytes(pem))
     paths[1].write_bytes(key.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()))
     return paths
+
+
+class Frames:
+    """The frames of a WebSocket to /v1/connect."""
+
+    def __init__(self, socket):
+        self.socket, self.ids, self.unread = socket, itertools.count(1), []
+        self.limits = self.receive()
+
+    def send(self, *frames):
+        """Sends one message, and returns the ids of its frames."""
+        frames = [{"id": next(self.ids), **frame} for frame in frames]
+        self.socket.send("\n".join(json.dumps(frame, separators=(",", ":")) for frame in frames))
+        return [frame["id"] for frame in frames]
+
+    def receive(self):
+        if not self.unread:
+            self.unread = [json.loads(line) for line in self.socket.recv(PATIENCE).split("\n")]
+        return self.unread.pop(0)
+
+    def ask(self, *frames):
+        """The responses, which must each have one frame, in the order of the requests."""
+        ids = self.send(*frames)
+        answers = {frame["id"]: frame for frame in (self.receive() for _ in ids)}
+        return [answers[number] for number in ids]
 
 
 class AccessCase(MemoryCase):

@@ -238,7 +238,7 @@ class Links(Bank, EvalCase):
         self.runs(f"actor={self.path}", 1)
         self.assertIn("{owner} in /accounts/{owner} has no value", self.wait_run(run)["output"])
         self.invoke("begin", agent="act", input=[{"owner": True}])
-        self.assertEqual(self.heard(1), [f"actor:{self.path}"])
+        self.assertEqual(self.heard(1), [None])
 
     def test_a_started_run_counts_against_the_budget_of_the_workers_key(self) -> None:
         self.attach(self.key("worker", tokens_per_day=20), WORKER, PREFIX="poor")

@@ -907,7 +907,7 @@ paths:
     get:
       operationId: connect
       tags: [Actors]
-      summary: Open a connection that carries many requests at a time.
+      summary: Open a connection that carries many requests at a time. Its first frame may bring the credential.
       responses: {'101': {description: A WebSocket.}, default: *error}
   /v1/workers/connect:
     get:
@@ -2184,7 +2184,7 @@ paths:
                          namespace: {type: string}, version: {type: string}, pinned: {type: string},
                          versions: {$ref: '#/components/schemas/Names'},
                          methods: {type: array, items: {type: object, required: [name], properties:
-                           {name: {type: string}, description: {type: string}, readonly: {type: boolean},
+                           {name: {type: string}, description: {type: string}, readonly: {type: boolean}, browser: {type: boolean},
                             input_schema: {}, output_schema: {}}}},
                          state_schema: {type: object}, watchable: {type: boolean}, timeout_ms: {type: integer},
                          workers: {type: integer}, waiting: {type: integer}, dead_letters: {type: integer}}
@@ -2980,6 +2980,7 @@ paths:
                    expires: {type: [string, 'null'], format: date-time}, requests_per_minute: {type: [integer, 'null']},
                    tokens_per_day: {type: [integer, 'null']}, tokens_used_today: {type: [integer, 'null']},
                    namespace: {type: string}, mesh_requests_per_minute: {type: integer}, user_tokens_per_day: {type: integer},
+                   paths: {type: array, items: {type: string}},
                    namespaces: {type: array, items: {type: string}, description: 'Those of a JWT, if it grants several.'},
                    added_roles: {type: array, description: Where a JWT also observes or approves. A null namespace is the whole mesh.,
                      items: {type: object, required: [role, namespace],
@@ -3014,6 +3015,7 @@ paths:
                 name: {type: string, pattern: '^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$'}
                 role: {$ref: '#/components/schemas/Role'}
                 agents: {type: [array, 'null'], minItems: 1, maxItems: 32, items: {type: string, pattern: '^[A-Za-z0-9*][A-Za-z0-9_.*-]{0,62}$'}}
+                paths: {type: [array, 'null'], minItems: 1, maxItems: 32, items: {type: string}, description: 'The only actors of an invoker or a worker, with * for a whole segment.'}
                 requests_per_minute: {type: [integer, 'null'], minimum: 1}
                 tokens_per_day: {type: [integer, 'null'], minimum: 1}
                 user_tokens_per_day: {type: [integer, 'null'], minimum: 1}
@@ -3051,18 +3053,26 @@ paths:
     post:
       operationId: createBrowserToken
       tags: [Access]
-      summary: Create a short-lived token with which a web page takes part in one session.
+      summary: Create a short-lived token with which a web page takes part in one session, or uses some actors.
       requestBody:
         required: true
         content:
           application/json:
             schema:
               type: object
-              required: [agent, session]
+              anyOf: [{required: [agent, session]}, {required: [actors, user]}]
               additionalProperties: false
               properties:
                 agent: {type: string}
                 session: {type: string}
+                actors:
+                  type: array
+                  minItems: 1
+                  maxItems: 32
+                  description: In place of agent and session. Each is a pattern with * for a whole segment, or exactly one path.
+                  items: {anyOf: [{type: string}, {type: object, required: [path], additionalProperties: false, properties: {path: {type: string}}}]}
+                claims: {type: [object, 'null'], description: 'With actors: up to 2 KiB that an actor gets with each message.'}
+                requests_per_minute: {type: [integer, 'null'], minimum: 1, maximum: 100000000, description: 'With actors: for the user, on each node. The default is 600.'}
                 user: {type: [string, 'null'], minLength: 1, maxLength: 256}
                 expires_in: {type: [integer, 'null'], minimum: 1, maximum: 86400, description: Seconds. The default is 3600.}
       responses:
@@ -3127,7 +3137,7 @@ paths:
                     items:
                       type: object
                       required: [method, path, roles]
-                      properties: {method: {type: string}, path: {type: string}, namespaces: {type: boolean}, audited: {type: boolean}, roles: {type: [array, 'null'], items: {$ref: '#/components/schemas/Role'}}}
+                      properties: {method: {type: string}, path: {type: string}, namespaces: {type: boolean}, audited: {type: boolean}, browsers: {type: boolean}, actor_tokens: {type: boolean}, roles: {type: [array, 'null'], items: {$ref: '#/components/schemas/Role'}}}
         default: *error
   /.well-known/oauth-protected-resource:
     get:
@@ -3624,8 +3634,8 @@ components:
     Sender:
       name: Meshnode-Sender
       in: header
-      schema: {type: string, pattern: '^[ -~]{1,128}$'}
-      description: 'Order is kept per sender, path and priority.'
+      schema: {type: string, pattern: '^[ -.0-~][ -~]{0,127}$'}
+      description: 'Order is kept per sender, path and priority. Only an actor has a sender that begins with a slash.'
     Deadline:
       name: Meshnode-Deadline-Ms
       in: header
@@ -4043,7 +4053,7 @@ components:
       required: [name, role, status, agents, requests_per_minute, tokens_per_day, created, expires]
       properties:
         {name: {type: string}, role: {$ref: '#/components/schemas/Role'}, status: {enum: [active, expired, revoked]},
-         agents: {type: [array, 'null'], items: {type: string}}, requests_per_minute: {type: [integer, 'null']},
+         agents: {type: [array, 'null'], items: {type: string}}, paths: {type: array, items: {type: string}}, requests_per_minute: {type: [integer, 'null']},
          owner: {type: string}, namespace: {type: string}, mesh_requests_per_minute: {type: integer}, user_tokens_per_day: {type: integer},
          tokens_per_day: {type: [integer, 'null']}, created: {type: string, format: date-time},
          expires: {type: [string, 'null'], format: date-time}, key: {type: string, description: The secret.}}
