@@ -57,8 +57,8 @@ package struct TurnStart: Codable, Sendable {
     package var input: [UInt8] = []
 
     private enum CodingKeys: String, CodingKey {
-        case callerName, callerUser
         case actor, message, index, key, agent, session, onReply, onError, tries, exact
+        case callerName, callerUser
     }
 
     package init?(body: [UInt8]) {
