@@ -19,6 +19,7 @@ public struct AccessPolicy: Sendable {
     var isJoining: @Sendable () -> Bool = { false }
 
     /// Shared by the listeners.
+    let usersRequests = UsersPlaces(for: "open requests")
     private let rates = RateLimiter()
     private let fallbackRates = RateLimiter()
     private let userRates = RateLimiter()

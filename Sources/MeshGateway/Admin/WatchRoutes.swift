@@ -18,7 +18,7 @@ package struct WatchRoutes: RouteGroup {
     private let hub: WorkerHub
     private let actors: any ActorOperations
     private let places = Permits(Self.watchersMax)
-    private let usersPlaces = UsersPlaces(Self.usersWatchesMax)
+    private let usersPlaces = UsersPlaces(for: "watches")
 
     package init(_ mesh: any MeshClient, _ hub: WorkerHub, _ actors: any ActorOperations) {
         self.mesh = mesh
@@ -30,7 +30,7 @@ package struct WatchRoutes: RouteGroup {
         routes.add(.get, "/v1/watch/**", label: "watch", teams: .ownActor, access: .work) { request in
             let (path, caller) = (try ActorPath(request["**"]), request.caller)
             try self.check(caller, mayWatch: path)
-            let usersPlace = try self.usersPlaces.take(for: caller, of: "watches")
+            let usersPlace = try self.usersPlaces.take(for: caller, limit: Self.usersWatchesMax)
             guard let place = self.places.take() else {
                 throw MeshError(
                     .overloaded, "this node serves \(Self.watchersMax) watchers, which is its limit",
@@ -38,7 +38,7 @@ package struct WatchRoutes: RouteGroup {
             }
             let watch = try await request.hidingFaults { try await self.actors.watch(path) }
             return .eventStream { stream in
-                defer { for held in [place, usersPlace] { held?.release() } }
+                defer { withExtendedLifetime(usersPlace) { place.release() } }
                 try await self.follow(path, with: watch, as: caller, into: &stream)
             }
         }

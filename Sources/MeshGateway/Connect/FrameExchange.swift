@@ -16,6 +16,8 @@ final class FrameExchange: Sendable {
 
     private let state = Mutex(State())
     private let confirmations = Signal(period: .seconds(1))
+    /// See `Exchange.hold`.
+    let usersPlace = Mutex<UsersPlaces.Place?>(nil)
 
     var isHungUp: Bool { self.state.withLock { $0.isHungUp } }
     /// Whether the response is a stream of events, which has no end of its own.

@@ -28,6 +28,7 @@ final class Exchange: RequestContextSource, Sendable {
     private let frame: FrameExchange?
     let logger: Logger
     private let routeLabel = Mutex("none")
+    private let usersPlace = Mutex<UsersPlaces.Place?>(nil)
 
     init(_ request: Request, on connection: Connection?, frame: FrameExchange? = nil, logger: Logger) {
         self.method = request.method
@@ -44,6 +45,15 @@ final class Exchange: RequestContextSource, Sendable {
     func allowCancellation() {
         self.connection?.cancelsOnHangUp = true
         self.frame?.allowCancellation()
+    }
+
+    /// Keeps the place until the response has ended.
+    func hold(_ place: UsersPlaces.Place?) {
+        if let frame = self.frame {
+            frame.usersPlace.withLock { $0 = place }
+        } else {
+            self.usersPlace.withLock { $0 = place }
+        }
     }
 
     /// The label of the route that matched.

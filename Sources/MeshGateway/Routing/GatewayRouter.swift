@@ -79,6 +79,10 @@ private struct RouteResponder: HTTPResponder {
         exchange.label = self.route.label
         var callers = try await self.authenticator.admit(credential, to: self.route)
         exchange.connection?.close(unless: credential.isValid)
+        // A rate alone would let a user's streams add up without end.
+        if let limit = credential.userRequestsPerMinute {
+            exchange.hold(try self.authenticator.policy.usersRequests.take(for: credential.caller, limit: limit))
+        }
         let query = self.route.options.contains(.unreadQuery) ? nil : request.uri.query
         var routed = try RoutedRequest(
             parameters: parameters, headers: request.headers, query: query, accepted: self.route.query)

@@ -325,6 +325,22 @@ class Rooms(AccessCase):
         refusal = self.fetch(self.token("eve"), "POST", f"/v1/send{self.room}", line * 601, 413, headers=batch)
         self.assertIn(b"600 messages", refusal.body)
 
+    def test_each_user_has_a_limit_of_open_requests(self) -> None:
+        few = self.token(requests_per_minute=2)
+        watch = {"method": "GET", "path": f"/v1/watch{self.room}", "waits": True}
+        with self.page(self.token(requests_per_minute=10**6)) as frames:
+            statuses: dict[int, int] = {}
+            frames.send(*[watch] * 51)
+            while len(statuses) < 51:
+                if "status" in (frame := frames.receive()):
+                    statuses[frame["id"]] = frame["status"]
+            self.assertEqual(sorted(statuses.values()), [200] * 50 + [429])
+            self.assertIn("2 open requests", self.call(few, "callers", 429)["error"]["message"])
+            self.call(self.token("bob", requests_per_minute=2), "callers")
+        fewer = self.token(requests_per_minute=49)
+        path = f"/v1/call{self.room}?method=callers"
+        wait_until("the places are free", lambda: self.fetch(fewer, "POST", path, status=None).status == 200)
+
     def test_a_token_follows_and_answers_only_the_runs_of_its_actors_for_its_user(self) -> None:
         inner = self.flow([{"approval": "Sure?", "end_user": True}, {"approval": "marker-staff"}])
         flow, token = self.flow([{"agent": inner}]), self.token()
