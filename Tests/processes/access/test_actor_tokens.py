@@ -175,7 +175,7 @@ class Rooms(AccessCase):
         stranger, backend = self.key(paths=["/rooms/acme/*"]), self.name_of(self.backend)
         run, tokens = self.begin(self.backend, "visit", self.name), self.begin(self.token(), "visit", self.name)
         views = [self.wait_run(run), self.wait_run(tokens)]
-        self.assertEqual([(each["output"], each["owner"]) for each in views], [(backend, None), (None, None)])
+        self.assertEqual([(each["output"], each.get("owner")) for each in views], [(backend, None), (None, None)])
         self.assertEqual([each.get("user") for each in views], [None, "ann"])
         self.assertEqual(self.fetch(self.backend, "GET", f"/v1/runs/{run}").json["output"], backend)
         self.fetch(stranger, "GET", f"/v1/runs/{run}", status=404)
@@ -345,7 +345,8 @@ class Rooms(AccessCase):
         inner = self.flow([{"approval": "Sure?", "end_user": True}, {"approval": "marker-staff"}])
         flow, token = self.flow([{"agent": inner}]), self.token()
         run = self.begin(token, flow)
-        child = self.wait_run(run, "input_required")["steps"][0]["child"]
+        wait_until("it asks the user", lambda: self.get(f"/v1/runs/{run}")["questions"])
+        child = self.get(f"/v1/runs/{run}")["steps"][0]["child"]
         others = [
             child,
             self.begin(self.token("bob"), flow),

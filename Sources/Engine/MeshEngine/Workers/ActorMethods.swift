@@ -24,7 +24,10 @@ public struct ActorMethods: Sendable {
                 hint: "start its worker; 'meshnode actors types' lists the actors")
         }
         let arguments = arguments.isEmpty ? Array("{}".utf8) : arguments
-        guard let value = try? JSON.decode(JSONValue.self, from: arguments), value.object != nil else {
+        // The decoder skips a byte order mark. Within the body it would turn the call into a plain text.
+        guard !arguments.starts(with: TextEncoding.byteOrderMark),
+            let value = try? JSON.decode(JSONValue.self, from: arguments), value.object != nil
+        else {
             throw AgentError(
                 .invalidInput, "the arguments of '\(method.prefix(64))' are not a JSON object",
                 hint: #"give them by name, as in {"amount": 5}"#)
