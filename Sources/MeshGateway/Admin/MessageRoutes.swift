@@ -62,9 +62,6 @@ struct MessageRoutes: RouteGroup {
                     hint: #"write each line as {"$method":…,"args":{…}}"#)
             }
             message.body = try methods.body(calling: method, with: message.body, at: message.path)
-            guard !isOfBrowser || isJSON(message.body) else {
-                throw AgentError(.invalidInput, "the arguments are not plain JSON, or are nested too deeply")
-            }
         } catch let error as AgentError {
             let status: HTTPResponse.Status =
                 error.code == AgentError.Code.invalidInput.rawValue ? .badRequest : .notFound

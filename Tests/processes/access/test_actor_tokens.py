@@ -286,7 +286,8 @@ class Rooms(AccessCase):
         table += [(f"/v1/send{self.room}?method=post", "", {f"Meshnode-{k}": v}, 403) for k, v in chosen.items()]
         queries = ("wipe", "w%69pe", "post&method=wipe", "unknown", "Post", "")
         table += [(f"/v1/call{self.room}?method={query}", "{}", {}, 403) for query in queries]
-        table += [(f"/v1/call{self.room}?method=post", body, {}, 400) for body in ('{},"$method":"wipe"', "\ufeff{}")]
+        lenient = ('{},"$method":"wipe"', "\ufeff{}", '{"needs":"",}', "{\0}\0", '{"a":' + "[" * 511 + "]" * 511 + "}")
+        table += [(f"/v1/call{self.room}?method=post", body, {}, 400) for body in lenient]
         table += [(f"/v1/send{self.room}", '{"$method":"post","args":{"needs":1}}', {}, 400)]
         token = self.token()
         with self.page(token) as frames:

@@ -24,10 +24,10 @@ public struct ActorMethods: Sendable {
                 hint: "start its worker; 'meshnode actors types' lists the actors")
         }
         let arguments = arguments.isEmpty ? Array("{}".utf8) : arguments
-        // The decoder skips a byte order mark. Within the body it would turn the call into a plain text.
-        guard !arguments.starts(with: TextEncoding.byteOrderMark),
-            let value = try? JSON.decode(JSONValue.self, from: arguments), value.object != nil
-        else {
+        let body =
+            Array(#"{"$method":"#.utf8) + JSON.encode(method) + #","args":"#.utf8 + arguments + [UInt8(ascii: "}")]
+        // The decoder is lenient. A body that is not strict JSON would reach the actor as a text, and not as this call.
+        guard isJSON(body), let value = try? JSON.decode(JSONValue.self, from: arguments), value.object != nil else {
             throw AgentError(
                 .invalidInput, "the arguments of '\(method.prefix(64))' are not a JSON object",
                 hint: #"give them by name, as in {"amount": 5}"#)
@@ -42,7 +42,7 @@ public struct ActorMethods: Sendable {
                 "the arguments of '\(method)' are invalid: \(problems.prefix(8).joined(separator: "; "))",
                 hint: "'meshnode actors types' shows the methods")
         }
-        return Array(#"{"$method":"#.utf8) + JSON.encode(method) + #","args":"#.utf8 + arguments + [UInt8(ascii: "}")]
+        return body
     }
 
     /// Throws if a plain body names a method that no worker has any more. Its message would block the mailbox.
