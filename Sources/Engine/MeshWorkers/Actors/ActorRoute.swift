@@ -8,6 +8,8 @@ public struct ActorCode: Codable, Hashable, Sendable {
     public var path: String
     public var version: String?
     public var methods: [String]?
+    /// Those that a browser's token may call.
+    package var browser: [String]?
     /// Those that only read.
     var reads: [String]?
     var tables: [String: TableKey]?
@@ -23,6 +25,7 @@ public struct ActorCode: Codable, Hashable, Sendable {
         self.path = path.shapeText
         self.version = contract.version
         self.methods = contract.methods?.map(\.name)
+        self.browser = contract.browserMethods
         self.reads = contract.reads
         if case let tables = contract.knownTables, !tables.isEmpty {
             self.tables = Dictionary(tables.map { ($0.name, $0.key) }) { $1 }
@@ -35,6 +38,7 @@ public struct ActorCode: Codable, Hashable, Sendable {
         case path, version, methods, reads, tables
         case timeout = "timeout_ms"
         case isTransactional = "retries"
+        case browser
     }
 }
 
@@ -46,9 +50,15 @@ public struct ActorRoute: Codable, Hashable, Sendable {
         /// A class that has methods. Those of timers and callbacks are not declared.
         case methods
         case method(String)
+        /// A token's message needs code that has opened its method to browsers.
+        case browserMethod(String)
 
         /// An unknown method goes to any class with methods, which refuses it.
         init(_ envelope: Envelope, to spec: WorkerActorSpec) {
+            guard !envelope.isFromToken else {
+                self = .browserMethod(Self.method(in: envelope.message.body) ?? "")
+                return
+            }
             guard let known = spec.versions?.methods, !known.isEmpty else {
                 self = .nothing
                 return
@@ -74,11 +84,19 @@ public struct ActorRoute: Codable, Hashable, Sendable {
             return jsonMembers(of: body)?["$method"].flatMap { try? JSON.decode(String.self, from: body[$0]) }
         }
 
+        var methodName: String? {
+            switch self {
+            case .nothing, .methods: nil
+            case .method(let name), .browserMethod(let name): name
+            }
+        }
+
         func isMet(by code: ActorCode?) -> Bool {
             switch self {
             case .nothing: true
             case .methods: code?.methods != nil
             case .method(let name): code?.methods?.contains(name) == true
+            case .browserMethod(let name): code?.browser?.contains(name) == true
             }
         }
     }
