@@ -48,7 +48,7 @@ public struct HTTPGateway: Sendable {
         public var headBytesMax = 32 << 10
         public var targetBytesMax = 4 << 10
         /// Per listener. A waiting call or a stream takes one connection.
-        public var connectionsMax = 10_000
+        public var connectionsMax = 20_000
         /// Accepted beyond `connectionsMax`, for one request each: a health check is answered, any other gets 503.
         /// Workers may keep half of them.
         public var spareConnections = 256
@@ -68,9 +68,9 @@ public struct HTTPGateway: Sendable {
         public init() {}
 
         /// Lowers the connection limits so that a listener takes about a quarter of the files that the process may
-        /// open. The database, the programs and the other listener need the rest.
+        /// open, or all but 8,192 if that is more. The database, the programs and the other listener need the rest.
         public mutating func fit(openFilesMax files: Int) {
-            self.connectionsMax = min(self.connectionsMax, max(1, files / 4))
+            self.connectionsMax = min(self.connectionsMax, max(1, files / 4, files - 8_192))
             self.spareConnections = min(self.spareConnections, max(1, files / 32))
         }
     }

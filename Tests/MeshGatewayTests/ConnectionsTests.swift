@@ -49,7 +49,9 @@ struct ConnectionsTests {
     func fileLimit() {
         var limits = HTTPGateway.Limits()
         limits.fit(openFilesMax: 1 << 20)
-        #expect(limits.connectionsMax == 10_000)
+        #expect(limits.connectionsMax == 20_000)
+        limits.fit(openFilesMax: 20_000)
+        #expect(limits.connectionsMax == 11_808)
         limits.fit(openFilesMax: 1024)
         #expect(limits.connectionsMax == 256)
         #expect(limits.spareConnections == 32)

@@ -129,9 +129,12 @@ public struct MessageReceipt: Sendable, Codable, Hashable {
 public struct MessageReply: Sendable {
     public var id: String
     public var body: [UInt8]
+    /// For a method: the position in the actor's events at the end of its turn.
+    public var position: String?
 
-    public init(id: String, body: [UInt8]) {
+    public init(id: String, body: [UInt8], position: String? = nil) {
         self.id = id
         self.body = body
+        self.position = position
     }
 }

@@ -22,6 +22,8 @@ struct MessageOrder: Sendable {
         case (.acceptance, .accepted(let id)): MessageReply(id: id.description, body: [])
         case (.outcome, .outcome(let id, .reply(let body))):
             MessageReply(id: (self.visibleID ?? id).description, body: body)
+        case (.outcome, .reply(let id, let body, let position)):
+            MessageReply(id: (self.visibleID ?? id).description, body: body, position: position.text(for: self.letter.path))
         default: nil
         }
     }

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshMailboxes
 internal import Synchronization
 
 /// What came of a request.
@@ -6,6 +7,8 @@ enum Answer: Sendable {
     /// The message is durable, or was handed over if it is ephemeral.
     case accepted(MessageID)
     case outcome(MessageID, Outcome)
+    /// The outcome of a method that has replied.
+    case reply(MessageID, [UInt8], at: EventPosition)
     /// The body of an answer to a query.
     case listing([UInt8])
     /// A member has merged the definitions it was sent.

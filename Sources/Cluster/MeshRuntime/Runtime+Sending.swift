@@ -144,7 +144,7 @@ extension Runtime {
             MeshError(
                 .overloaded, "\(self.configuration.requestsMax) requests wait for an answer", retryAfter: .seconds(1))
         case .cancelled: CancellationError()
-        case .accepted, .outcome, .listing, .acknowledged:
+        case .accepted, .outcome, .reply, .listing, .acknowledged:
             MeshError(.internalError, "received an unexpected kind of response", accepted: .unknown)
         }
     }

@@ -22,6 +22,7 @@ public final class Runtime: Sendable {
     let services: Services
     let gate: VersionGate
     let stateFeeds = StateFeeds()
+    let eventSubscriptions = EventSubscriptions()
     let catchUpService = CatchUpService()
     let absenceDetector = AbsenceDetector()
     let metrics = RuntimeMetrics()
@@ -70,6 +71,7 @@ public final class Runtime: Sendable {
         self.partitions = node
         self.installed.install(
             MeshExtension(services: [ReplicaService(node: node), ActorService(node: node), self.catchUpService]))
+        self.installed.install(MeshExtension(services: [self.eventSubscriptions]))
         self.definitionTable.observe { [weak node] changes in
             node?.definitionsChanged()
             for (name, change) in changes { journal.publish(.definition(name: name, change: change.rawValue)) }
@@ -96,6 +98,7 @@ public final class Runtime: Sendable {
             group.addTask { await self.keepDefinitionsEqual() }
             group.addTask { await self.answerDigestQuestions() }
             group.addTask { await self.services.run() }
+            group.addTask { await self.eventSubscriptions.run() }
             group.addTask { await self.followVersion() }
             group.addTask { await self.maintainReplicas() }
             await self.partitions.run()

@@ -35,7 +35,7 @@ public struct NodeConfiguration: Sendable {
     public var http: HostPort? = HostPort(host: "127.0.0.1", port: Self.httpPortDefault)
     public var access = AccessSettings()
     /// The most connections of each HTTP listener; the open file limit may lower it.
-    public var maxConnections = 10_000
+    public var maxConnections = 20_000
     /// Runs that execute on this node at once; the open file limit may lower it.
     public var maxRuns = 10_000
     /// Runs of one agent that may wait in the whole mesh.

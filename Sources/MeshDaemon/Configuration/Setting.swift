@@ -132,7 +132,7 @@ public struct Setting: Sendable {
         },
         .value(
             "max-connections", "COUNT",
-            "HTTP connections per listener, at most a quarter of the open file limit. Default 10000.", \.maxConnections,
+            "HTTP connections per listener, as far as the open file limit allows. Default 20000.", \.maxConnections,
             parse: count),
         .value(
             "max-runs", "COUNT",

@@ -373,7 +373,7 @@ package struct Daemon: Sendable {
             definitions: definitions.read,
             routes: [
                 ChannelRoutes(agents, tools), AgentSocketRoutes(agents),
-                ModelCheckRoutes(agents, tools),
+                ModelCheckRoutes(agents, tools), ListenRoutes(self.runtime, self.runtime),
                 AgentRoutes(agents), SessionRoutes(agents, tools), RunRoutes(agents), FileRoutes(agents),
                 WorkerRoutes(agents, workers), WorkspaceRoutes(agents, mesh: self.mesh.cluster.description),
                 BaseRoutes(agents, mesh: self.mesh.cluster.description) { [runtime = self.runtime] in

@@ -25,7 +25,9 @@ struct MessageAnswer: Sendable {
             self.isCall
             ? reply.body : JSON.encode(MessageReceipt(id: reply.id, path: self.path.description, count: self.count))
         let type = !self.isCall || isJSON(body) ? "application/json" : "application/octet-stream"
-        return ([.contentType: type, .messageID: reply.id], body)
+        var headers: HTTPFields = [.contentType: type, .messageID: reply.id]
+        if let position = reply.position { headers.append(HTTPField(name: .position, value: position)) }
+        return (headers, body)
     }
 
     func response(with reply: MessageReply) -> Response {

@@ -183,12 +183,30 @@ final class ClientConnection: Sendable {
     ) {
         self.jobs.continuation.yield {
             await exchange.run {
+                let response = await response()
+                if self.handOver(response, as: id, in: exchange) { return }
                 let last = await FrameWriter.write(
-                    await response(), as: id, of: exchange, to: self.outbox, timeout: self.service.limits.writeTimeout)
+                    response, as: id, of: exchange, to: self.outbox, timeout: self.service.limits.writeTimeout)
                 self.end(id, with: last)
             }
             permit?.release()
         }
+    }
+
+    /// Leaves the body to a listener, if the route has offered one. The request's task can then end.
+    private func handOver(_ response: Response, as id: UInt64, in exchange: FrameExchange) -> Bool {
+        guard let start = exchange.takeover, response.body.contentLength == nil,
+            let loop = self.opening.connection?.channel.eventLoop
+        else { return false }
+        var head = ResponseFrame(id)
+        head.add(status: response.status, headers: response.headers)
+        self.outbox.append(head.end("more"))
+        let outlet = EventListener.Outlet(
+            loop: loop, timeout: self.service.limits.writeTimeout, isFull: { self.outbox.isFull },
+            write: { self.outbox.append(ResponseFrame.part(id, $0)) },
+            close: { self.end(id, with: ResponseFrame(id).end($0 ? "broken" : nil)) })
+        exchange.hand(to: start(outlet))
+        return true
     }
 
     // MARK: Ending

@@ -10,9 +10,11 @@ final class FrameExchange: Sendable {
         var cancelsOnHangUp = false
         var isStreaming = false
         var unconfirmed = 0
+        var takeover: (@Sendable (EventListener.Outlet) -> EventListener)?
+        var listener: EventListener?
     }
 
-    private static let unconfirmedMax = 16
+    static let unconfirmedMax = 16
 
     private let state = Mutex(State())
     private let confirmations = Signal(period: .seconds(1))
@@ -20,6 +22,17 @@ final class FrameExchange: Sendable {
     var isHungUp: Bool { self.state.withLock { $0.isHungUp } }
     /// Whether the response is a stream of events, which has no end of its own.
     var isStreaming: Bool { self.state.withLock { $0.isStreaming } }
+
+    /// Set by a route whose stream needs no task. The listener that it returns writes the body of the response.
+    var takeover: (@Sendable (EventListener.Outlet) -> EventListener)? {
+        get { self.state.withLock { $0.takeover } }
+        set { self.state.withLock { $0.takeover = newValue } }
+    }
+
+    /// From now on, the client's confirmations and its hanging up go to the listener.
+    func hand(to listener: EventListener) {
+        self.update { ($0.takeover, $0.listener, $0.isStreaming) = (nil, listener, true) }
+    }
 
     /// Runs `serve`, and cancels it when the client hangs up after `allowCancellation`.
     func run(_ serve: @escaping @Sendable () async -> Void) async {
@@ -30,6 +43,7 @@ final class FrameExchange: Sendable {
         } onCancel: {
             task.cancel()
         }
+        self.state.withLock { $0.task = nil }
     }
 
     func allowCancellation() { self.update { $0.cancelsOnHangUp = true } }
@@ -37,8 +51,11 @@ final class FrameExchange: Sendable {
     func hangUp() { self.update { $0.isHungUp = true } }
 
     func confirm(frames: Int) {
-        self.state.withLock { $0.unconfirmed -= min(frames, $0.unconfirmed) }
-        self.confirmations.fire()
+        let listener = self.state.withLock { state in
+            state.unconfirmed -= min(frames, state.unconfirmed)
+            return state.listener
+        }
+        if let listener { listener.confirm(pieces: frames) } else { self.confirmations.fire() }
     }
 
     /// Waits until the client has room for another part of the body, and counts that part.
@@ -58,10 +75,11 @@ final class FrameExchange: Sendable {
     }
 
     private func update(_ change: (inout State) -> Void) {
-        let abandoned = self.state.withLock { state in
+        let (task, listener) = self.state.withLock { state in
             change(&state)
-            return state.isHungUp && state.cancelsOnHangUp ? state.task : nil
+            return (state.isHungUp && state.cancelsOnHangUp ? state.task : nil, state.isHungUp ? state.listener : nil)
         }
-        abandoned?.cancel()
+        task?.cancel()
+        listener?.disconnect()
     }
 }

@@ -55,6 +55,15 @@ struct ResponseFrame {
         self.add(text ?? Base64.encode(Array(part)))
     }
 
+    /// A part of a stream of events.
+    static func part(_ id: UInt64, _ piece: EventPiece) -> [UInt8] {
+        var frame = ResponseFrame(id, capacity: piece.escaped.count)
+        frame.bytes += ",\"text\":\"".utf8
+        frame.bytes += piece.escaped
+        frame.bytes += #"","more":true}"#.utf8
+        return frame.bytes
+    }
+
     /// - Parameter flag: `more` or `broken`.
     consuming func end(_ flag: String? = nil) -> [UInt8] {
         if let flag { self.bytes += #","\#(flag)":true"#.utf8 }

@@ -25,7 +25,7 @@ final class Exchange: RequestContextSource, Sendable {
     /// Nil for a request that did not come over a connection.
     let connection: Connection?
     /// Set for a request that came in a frame of a client's connection. It has no connection of its own.
-    private let frame: FrameExchange?
+    let frame: FrameExchange?
     let logger: Logger
     private let routeLabel = Mutex("none")
 

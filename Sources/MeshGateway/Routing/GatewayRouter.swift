@@ -77,6 +77,7 @@ private struct RouteResponder: HTTPResponder {
         var routed = try RoutedRequest(
             parameters: parameters, headers: request.headers, query: query, accepted: self.route.query)
         routed.connection = exchange.connection
+        routed.frame = exchange.frame
         routed.authority = request.head.authority
         routed.credential = credential
         routed.policy = self.authenticator.policy

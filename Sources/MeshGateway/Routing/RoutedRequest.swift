@@ -8,6 +8,7 @@ internal import MeshSupport
 
 extension HTTPField.Name {
     static let messageID = Self("Meshnode-Message-Id") ?? .eTag
+    static let position = Self("Meshnode-Position") ?? .eTag
     static let deadline = Self("Meshnode-Deadline-Ms") ?? .eTag
     static let waitLimit = Self("Meshnode-Patience-Ms") ?? .eTag
     static let delivery = Self("Meshnode-Delivery") ?? .eTag
@@ -44,6 +45,8 @@ package struct RoutedRequest: Sendable {
     var makeBaseURL: @Sendable () -> String = { "http://localhost" }
     /// Nil for a request that did not come over a connection.
     var connection: Connection?
+    /// Set for a request that came in a frame of a client's connection.
+    var frame: FrameExchange?
     /// The `Host` header.
     var authority: String?
     /// Returns the next piece of the body, or nil at its end. See `Route.Options.upload`.

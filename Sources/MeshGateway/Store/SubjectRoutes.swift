@@ -41,7 +41,10 @@ public struct SubjectRoutes: RouteGroup {
                     switch delivery {
                     case .ready: try await stream.send("ready", json: true)
                     case .messages(let messages): try await stream.send(messages.map { ("message", $0) })
-                    case .dropped(let count): try await stream.send("dropped", json: count)
+                    case .dropped(let count):
+                        try await stream.send("dropped", json: count)
+                        try await stream.send("gap", json: ["reason": "slow"])
+                    case .missed: try await stream.send("gap", json: ["reason": "unreachable"])
                     }
                 }
             }

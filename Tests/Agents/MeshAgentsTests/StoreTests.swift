@@ -249,6 +249,7 @@ struct StoreTests {
                             for name in ["a.b", "a.b.c", "a.b.d", "b"] { try await subjects.publish(name, [49]) }
                         case .messages(let messages): seen.add(String(decoding: messages[0], as: UTF8.self))
                         case .dropped(let count): seen.add("dropped \(count)")
+                        case .missed: seen.add("missed")
                         }
                     }
                 }

@@ -24,10 +24,12 @@ public struct LeadTally: Hashable, Sendable {
     }
 }
 
-/// What a lead tells its node: what went wrong with a message, for the log, and what watchers wait for.
+/// What a lead tells its node: what went wrong with a message, for the log, and what watchers and listeners wait for.
 public enum LeadNote: Hashable, Sendable {
     /// A turn of a watched actor was applied.
     case changed(ActorPath)
+    case emitted(ActorPath, EventBatch)
+    case lifeEnded(ActorPath)
     case retried(ActorPath, MessageID, attempts: Int, reason: String)
     case deadLetter(ActorPath, MessageID, reason: String)
     /// The handler answered with an error, and no sender waits for the answer.

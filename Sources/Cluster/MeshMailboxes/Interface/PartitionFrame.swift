@@ -138,6 +138,11 @@ extension WireWriter {
             self.write(2 as UInt8)
             self.write(id)
             outcome.write(to: &self)
+        case .reply(let id, let body, let position):
+            self.write(23 as UInt8)
+            self.write(id)
+            self.write(bytes: body)
+            position.write(to: &self)
         case .session(let session):
             self.write(3 as UInt8)
             self.write((session == nil ? 0 : 1) as UInt8)
@@ -212,6 +217,9 @@ extension WireReader {
         case 2:
             let id = try self.messageID()
             return .outcome(id, try Outcome.read(from: &self))
+        case 23:
+            let (id, body) = (try self.messageID(), try self.bytes(limit: Message.bodyBytesMax))
+            return .reply(id, body, at: try EventPosition.read(from: &self))
         case 3: return .session(try self.flag() ? try self.sessionID() : nil)
         case 4: return .sessionExpired(try self.messageID())
         case 5:

@@ -80,6 +80,8 @@ public enum PartitionAnswer: Hashable, Sendable {
     /// The message is committed. To who waits for the outcome this is news, and not the end.
     case accepted(MessageID)
     case outcome(MessageID, Outcome)
+    /// The outcome of a method that has replied. It waits for the version gate.
+    case reply(MessageID, [UInt8], at: EventPosition)
     /// Nil: as many are open as there may be.
     case session(SessionID?)
     /// The session is not open any more: whether this request was applied before nobody knows. It was not applied now.

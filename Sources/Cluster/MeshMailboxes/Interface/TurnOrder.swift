@@ -137,8 +137,8 @@ public struct TurnResult: Hashable, Sendable {
         self.events = events
     }
 
-    /// Nobody but the requester can tell that the turn was ever run.
+    /// Nothing that is stored shows that the turn was ever run.
     var isReadOnly: Bool {
-        self.changes.isEmpty && self.letters.isEmpty && self.timers.isEmpty && self.events.isEmpty
+        self.changes.allSatisfy(\.emitsUnkeptEvent) && self.letters.isEmpty && self.timers.isEmpty && self.events.isEmpty
     }
 }

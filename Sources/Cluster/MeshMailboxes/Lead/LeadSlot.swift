@@ -127,6 +127,9 @@ final class LeadSlot {
         var turn: UInt64
         /// The confirmation that it waits for; nil if it has it.
         var round: UInt64?
+        var emitted: [ActorEvent] = []
+        /// The position after `turn`, once that is applied.
+        var position: EventPosition?
     }
 
     var kind: ActorKind
@@ -165,6 +168,8 @@ final class LeadSlot {
     var unapplied = 0
     /// The last turn of the live activation that was applied.
     var applied: UInt64 = 0
+    /// The position after that turn, or at the start of the activation.
+    var position: EventPosition?
     /// Nothing is tried before. Stays when it is over, until a turn begins.
     var pausedUntil: Instant?
     /// The disk did not give its next message, and is not asked before.

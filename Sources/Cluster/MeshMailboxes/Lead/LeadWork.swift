@@ -64,6 +64,8 @@ struct PendingTurn: Sendable {
     var recorded: Outcome?
     /// Its fence is known when it is proposed.
     var turn: Turn
+    /// For the listeners, once it is applied.
+    var emitted: [ActorEvent] = []
 
     var byteCount: Int {
         var bytes = 512

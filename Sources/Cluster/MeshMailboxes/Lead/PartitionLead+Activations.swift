@@ -153,6 +153,7 @@ extension PartitionLead {
         self.slots[path]?.isGivenBack = false
         self.slots[path]?.phase = .live(activation)
         self.slots[path]?.applied = 0
+        slot.position = EventPosition(of: record?.life, in: context.incarnation, at: state.totals.applied)
         self.slots[path]?.waitingSince = nil
         self.slots[path]?.obstacle = nil
         self.slots[path]?.isUnstartable = false

@@ -20,6 +20,7 @@ extension PartitionLead {
                 self.applied(work, outcome, over: state, in: context, into: &effects)
             }
         }
+        for path in outcome.endedLives { effects.put(.noted(.lifeEnded(path))) }
         for queued in outcome.queued {
             self.keepBody(of: queued, over: state)
             self.slots.find(queued.path)?.hasHadMail = true
@@ -142,8 +143,10 @@ extension PartitionLead {
         switch outcome {
         case .applied(let applied):
             slot?.failures = 0
+            self.announce(pending.emitted, of: path, at: applied.position, into: &effects)
             for offset in applied.withdrawn { self.forget(offset, of: path) }
             if self.activation(of: pending) != nil {
+                self.note(applied.position, after: pending.turn)
                 self.slots[path]?.activation?.standing = .granted(applied.token)
                 self.slots[path]?.applied = pending.turn.number
                 self.serveReads(of: path, into: &effects)
@@ -156,7 +159,7 @@ extension PartitionLead {
             // One that was queued before was counted then.
             if case .arrival = pending.source { self.tally.accepted += 1 }
             self.tally.ended(pending.outcome)
-            self.callers.finish(id, pending.outcome, into: &effects)
+            self.callers.finish(id, pending.outcome, at: applied.position, into: &effects)
             self.tellWatchers(of: path, into: &effects)
             if !applied.events.isEmpty { effects.put(.events(path, applied.events)) }
             if !pending.turn.outbox.isEmpty {

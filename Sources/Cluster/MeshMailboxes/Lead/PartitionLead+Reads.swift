@@ -15,15 +15,16 @@ extension PartitionLead {
     }
 
     mutating func hold(
-        _ arrival: Arrival, isEphemeral: Bool, _ outcome: Outcome, at path: ActorPath, _ activation: Activation,
-        in context: LeadContext, into effects: inout Effects
+        _ arrival: Arrival, isEphemeral: Bool, _ outcome: Outcome, _ result: TurnResult, at path: ActorPath,
+        _ activation: Activation, in context: LeadContext, into effects: inout Effects
     ) {
         // The read waits for the turns before it.
         if activation.turns > self.slots[path]?.applied ?? 0 { self.entries.stopDeferring() }
         let round = self.mayActNow(in: context) ? nil : self.rounds.add(path)
-        self.slots[path]?.reads.append(
-            LeadSlot.PendingRead(
-                arrival: arrival, isEphemeral: isEphemeral, reply: outcome, turn: activation.turns, round: round))
+        let read = LeadSlot.PendingRead(
+            arrival: arrival, isEphemeral: isEphemeral, reply: outcome, turn: activation.turns, round: round,
+            emitted: result.changes.emittedEvents, position: self.slots[path]?.position)
+        self.slots[path]?.reads.append(read)
         self.serveReads(of: path, into: &effects)
     }
 
@@ -38,7 +39,9 @@ extension PartitionLead {
                 self.tally.accepted += 1
             }
             self.tally.ended(read.reply)
-            self.callers.finish(read.arrival.id, read.reply, into: &effects)
+            let position = self.position(of: read, at: path)
+            self.announce(read.emitted, of: path, at: position, into: &effects)
+            self.callers.finish(read.arrival.id, read.reply, at: position, into: &effects)
         }
     }
 

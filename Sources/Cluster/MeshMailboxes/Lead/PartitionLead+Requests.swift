@@ -43,8 +43,8 @@ extension PartitionLead {
     ) -> Bool {
         let id = request.letter.envelope.message.id
         guard let outcome = state.outcome(of: id) else { return false }
-        let answer: PartitionAnswer = request.letter.envelope.kind == .ask ? .outcome(id, outcome) : .accepted(id)
-        effects.put(.answer(request.requester, answer))
+        let answer = PartitionAnswer(outcome, of: id, at: state.recent.position(of: id))
+        effects.put(.answer(request.requester, request.letter.envelope.kind == .ask ? answer : .accepted(id)))
         return true
     }
 

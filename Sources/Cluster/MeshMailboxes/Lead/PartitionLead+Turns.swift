@@ -127,9 +127,9 @@ extension PartitionLead {
         guard let slot = self.slots[path], case .live(var activation) = slot.phase else { return }
         switch source {
         case .arrival(let arrival) where result.isReadOnly && arrival.mayLeaveNoTrace:
-            return self.hold(arrival, isEphemeral: false, outcome, at: path, activation, in: context, into: &effects)
+            return self.hold(arrival, isEphemeral: false, outcome, result, at: path, activation, in: context, into: &effects)
         case .ephemeral(let arrival) where result.isReadOnly:
-            return self.hold(arrival, isEphemeral: true, outcome, at: path, activation, in: context, into: &effects)
+            return self.hold(arrival, isEphemeral: true, outcome, result, at: path, activation, in: context, into: &effects)
         case .arrival, .ephemeral, .waiting: break
         }
         let envelope = source.envelope
@@ -158,8 +158,9 @@ extension PartitionLead {
             changes: result.changes,
             outbox: letters.map { OutgoingLetter(to: self.placement.partition(of: $0.path), $0) },
             timers: result.timers, events: result.events)
-        let work = LeadWork.turn(
-            PendingTurn(activation: activation.id, source: source, outcome: outcome, recorded: recorded, turn: turn))
+        let pending = PendingTurn(
+            activation: activation.id, source: source, outcome: outcome, recorded: recorded, turn: turn)
+        let work = LeadWork.turn(self.preparingEvents(of: pending, activation))
         guard result.isDeferrable, letters.isEmpty else { return self.entries.gather(work) }
         self.entries.gatherDeferred(work, at: context.now)
         self.tally.deferred += 1

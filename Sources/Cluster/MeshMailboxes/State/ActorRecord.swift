@@ -158,6 +158,7 @@ extension ActorRecord {
         self.life?.write(to: &writer)
         writer.write(self.version)
         writer.write(self.timerCount)
+        if let life = self.life { writer.write(life.trimmedEvents) }
         writer.write((self.holder == nil ? 0 : 1) as UInt8)
         if let holder = self.holder { writer.write(holder) }
         writer.write(UInt8(self.lanes.count))
@@ -183,6 +184,11 @@ extension ActorRecord {
         if first != format { self.life = try Life.read(from: &reader) }
         self.version = try reader.read()
         self.timerCount = try reader.read()
+        if let lastEvent = self.life?.lastEvent {
+            let trimmed = try reader.read(UInt64.self)
+            guard trimmed <= lastEvent, lastEvent < 1 << 53 else { throw WireError(.invalidValue, at: reader.offset) }
+            self.life?.trimmedEvents = trimmed
+        }
         self.holder = try reader.flag() ? try reader.holder() : nil
         for _ in 0..<(try reader.read(UInt8.self)) {
             let start = reader.offset

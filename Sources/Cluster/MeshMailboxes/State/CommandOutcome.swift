@@ -18,6 +18,8 @@ public struct EntryOutcome: Hashable, Sendable {
     public var queued: [QueuedMessage]
     /// Timers that it armed, in order, whatever armed them.
     public var armed: [ArmedTimer]
+    /// The actors whose lives it ended.
+    var endedLives: [ActorPath] = []
 
     public init(index: LogIndex, result: Result, queued: [QueuedMessage] = [], armed: [ArmedTimer] = []) {
         self.index = index
@@ -71,6 +73,8 @@ public enum EnqueueOutcome: Hashable, Sendable {
     public enum Progress: Hashable, Sendable {
         case waiting
         case finished(Outcome)
+        /// It has finished with the reply of a method.
+        case replied([UInt8], at: EventPosition)
         /// It may wait or be finished: its outcome was not kept, or is no longer.
         case unknown
     }
@@ -107,6 +111,8 @@ public enum TurnOutcome: Hashable, Sendable {
         public var token: FencingToken
         /// The actor's version after it.
         public var version: UInt64
+        /// The position after it, if it `needsPosition`.
+        var position: EventPosition?
         /// The numbers that its messages to other partitions got, in the order of those.
         public var outbox: [OutboxNumber]
         public var events: [[UInt8]]

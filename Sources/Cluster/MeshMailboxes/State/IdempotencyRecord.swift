@@ -24,6 +24,8 @@ public struct IdempotencyRecord: Hashable, Sendable {
     /// Nil while the message waits.
     public var outcome: Outcome?
     var slot: Slot?
+    /// The position at the end of the turn of a method.
+    var position: EventPosition?
 
     public init(body: Fingerprint, id: MessageID, page: UInt64, outcome: Outcome? = nil) {
         self.body = body
@@ -44,6 +46,7 @@ public struct IdempotencyRecord: Hashable, Sendable {
             writer.write(slot.renewAt)
             writer.write((slot.isFree ? 1 : 0) as UInt8)
         }
+        self.position?.write(to: &writer)
         return writer.bytes
     }
 
@@ -53,13 +56,17 @@ public struct IdempotencyRecord: Hashable, Sendable {
         self.id = try reader.messageID()
         self.page = try reader.read()
         self.outcome = try reader.optionalOutcome()
-        if reader.remaining == Slot.byteCount {
+        if reader.remaining >= Slot.byteCount {
             self.slot = Slot(
                 number: try reader.read(), key: try reader.fingerprint(), renewAt: try reader.read(),
                 isFree: try reader.flag())
         }
+        if reader.remaining == EventPosition.byteCount { self.position = try EventPosition.read(from: &reader) }
         try reader.end()
     }
+
+    /// Nil while the message waits.
+    var progress: EnqueueOutcome.Progress? { self.outcome.map { EnqueueOutcome.Progress($0, at: self.position) } }
 
     /// Whether a message that finds this record is no new one.
     func covers(_ slot: KeySlot?) -> Bool {
@@ -107,7 +114,7 @@ extension IdempotencyPage {
 /// In memory only: what a replica knows here depends on when it was started, and nothing is decided by it.
 struct RecentOutcomes: Sendable {
     private var outcomes: [MessageID: Outcome] = [:]
-    private var order: Deque<(id: MessageID, byteCount: Int, at: UInt64)> = []
+    private var order: Deque<(id: MessageID, byteCount: Int, at: UInt64, position: EventPosition?)> = []
     private var byteCount = 0
     let bytesMax: Int
     /// Log time, in milliseconds, after which few ask again. Older ones may take a quarter of the room only: a partition that was
@@ -120,10 +127,13 @@ struct RecentOutcomes: Sendable {
 
     subscript(id: MessageID) -> Outcome? { self.outcomes[id] }
 
-    mutating func insert(_ id: MessageID, _ outcome: Outcome, at time: UInt64) {
+    /// It searches, since only a repeated request asks.
+    func position(of id: MessageID) -> EventPosition? { self.order.last { $0.id == id }?.position }
+
+    mutating func insert(_ id: MessageID, _ outcome: Outcome, position: EventPosition? = nil, at time: UInt64) {
         let bytes = outcome.byteCount + Self.overhead
         guard bytes <= self.bytesMax / 4, self.outcomes.updateValue(outcome, forKey: id) == nil else { return }
-        self.order.append((id, bytes, time))
+        self.order.append((id, bytes, time, position))
         self.byteCount += bytes
         while let oldest = self.order.first, self.byteCount > self.room(for: oldest.at, at: time) {
             self.order.removeFirst()

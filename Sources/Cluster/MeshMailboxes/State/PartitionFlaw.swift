@@ -60,6 +60,10 @@ public enum PartitionFlaw: String, Sendable, CaseIterable {
     /// A call that a worker has seen can be reported as not accepted.
     case seenCallDenied
 
+    // Flaws in the followers of events.
+    /// News that follows lost news is passed on without a read.
+    case lostEventsSkipped
+
     // Flaws in the hosts.
     /// A piece of a state that came twice counts for one that was lost.
     case piecesCountedTwice

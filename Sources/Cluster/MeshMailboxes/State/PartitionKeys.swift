@@ -19,6 +19,8 @@ public enum PartitionKeys {
         case shared = 0x70  // p
         /// A row of an actor's table.
         case row = 0x77  // w
+        /// The place in the log at which the life of an actor last ended.
+        case lastEnd = 0x45  // E
         case timer = 0x74  // t
         /// Timers again, in the order in which they are due.
         case due = 0x64  // d

@@ -28,7 +28,12 @@ extension PartitionState {
     private func repeated(_ enqueue: Enqueue) -> EnqueueOutcome {
         let message = enqueue.letter.envelope.message
         if let key = enqueue.letter.envelope.recordKey { return self.known(key, enqueue) ?? .keyTableFull }
-        return .duplicate(of: message.id, self.recent[message.id].map { .finished($0) } ?? .unknown)
+        return .duplicate(of: message.id, self.progress(of: message.id) ?? .unknown)
+    }
+
+    /// Nil unless the message has finished recently.
+    func progress(of id: MessageID) -> EnqueueOutcome.Progress? {
+        self.recent[id].map { EnqueueOutcome.Progress($0, at: self.recent.position(of: id)) }
     }
 
     // MARK: Idempotency keys
@@ -54,9 +59,9 @@ extension PartitionState {
         let message = enqueue.letter.envelope.message
         if let mismatch = record.mismatch(key: message.idempotency, body: self.body(of: enqueue)) { return mismatch }
         if self.longReplies.contains(key), let reply = self.buffer[PartitionKeys.longReply(key)] {
-            return .duplicate(of: record.id, .finished(.reply(reply)))
+            return .duplicate(of: record.id, EnqueueOutcome.Progress(.reply(reply), at: record.position))
         }
-        return .duplicate(of: record.id, record.outcome.map { .finished($0) } ?? .waiting)
+        return .duplicate(of: record.id, record.progress ?? .waiting)
     }
 
     func body(of enqueue: Enqueue) -> Fingerprint {
@@ -67,13 +72,13 @@ extension PartitionState {
     }
 
     /// What the message ended with is what repeats are told from now on.
-    mutating func keep(_ outcome: MeshCore.Outcome, of id: MessageID, under key: Fingerprint) {
+    mutating func keep(_ outcome: MeshCore.Outcome, of id: MessageID, under key: Fingerprint, at position: EventPosition? = nil) {
         guard var record = self.idempotencyRecord(key) else { return }
         // A message may wait longer than its key is remembered, and a sent one while its slot moves on.
         var isLatest = record.id == id
         if self.rules.planted(.slotOverwritten) { isLatest = true }
         guard isLatest else { return }
-        record.outcome = outcome
+        (record.outcome, record.position) = (outcome, position)
         self.forgetLongReply(of: key)
         if case .reply(let body) = outcome, body.count > self.rules.keptReplyBytesMax {
             self.keepLongReply(body, under: key)

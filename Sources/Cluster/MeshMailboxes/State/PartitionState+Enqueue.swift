@@ -79,11 +79,11 @@ extension PartitionState {
     }
 
     /// A message that has left its mailbox leaves the disk too, and its outcome is kept for who asks again.
-    mutating func finish(_ consumption: Consumption, of path: ActorPath) {
+    mutating func finish(_ consumption: Consumption, of path: ActorPath, at position: EventPosition? = nil) {
         self.buffer.delete(PartitionKeys.message(path, consumption.offset))
         self.totals.messages -= 1
         guard let outcome = consumption.outcome else { return }
-        self.recent.insert(consumption.id, outcome, at: self.totals.logTime)
-        if let key = consumption.key { self.keep(outcome, of: consumption.id, under: key) }
+        self.recent.insert(consumption.id, outcome, position: position, at: self.totals.logTime)
+        if let key = consumption.key { self.keep(outcome, of: consumption.id, under: key, at: position) }
     }
 }

@@ -65,13 +65,16 @@ extension PartitionState {
         actor.forgetGrants()
         self.totals.messageBytes -= bytesBefore - actor.byteCount
         self.actors.change(turn.path) { $0 = actor }
-        for consumption in turn.consumed { self.finish(consumption, of: turn.path) }
-        for change in turn.changes { self.write(change, version: actor.version, of: turn.path, in: entry) }
+        for consumption in turn.consumed { self.finish(consumption, of: turn.path, at: entry.position) }
+        for change in turn.changes where !change.emitsEvent {
+            self.write(change, version: actor.version, of: turn.path, in: entry)
+        }
         let withdrawn = turn.timers.compactMap { self.apply($0, of: turn.path, entry: &entry) }
         let numbers = self.send(turn.outbox, of: &entry)
-        return .applied(
-            TurnOutcome.Applied(
-                token: token, version: actor.version, outbox: numbers, events: turn.events, withdrawn: withdrawn))
+        var applied = TurnOutcome.Applied(
+            token: token, version: actor.version, outbox: numbers, events: turn.events, withdrawn: withdrawn)
+        applied.position = entry.position
+        return .applied(applied)
     }
 
     /// The turn was not applied, so its activation goes on from what did not happen. Nothing more of it may count.

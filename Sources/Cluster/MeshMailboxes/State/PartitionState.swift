@@ -111,11 +111,13 @@ public struct PartitionState: ReplicatedState {
             outcomes.reserveCapacity(commands.commands.count)
             for (place, command) in commands.commands.enumerated() {
                 entry.command = UInt16(place)
-                outcomes.append(self.apply(command, of: &entry))
+                outcomes.append(self.keepingEvents(of: command, in: &entry) { $0.apply(command, of: &$1) })
             }
             self.keepKeys(of: entry)
-            return EntryOutcome(
+            var outcome = EntryOutcome(
                 index: entry.index, result: .commands(outcomes), queued: entry.queued, armed: entry.armed)
+            outcome.endedLives = entry.endedLives
+            return outcome
         }
     }
 
@@ -183,6 +185,9 @@ struct AppliedEntry {
     let wallClock: UInt64
     /// Which of its commands.
     var command: UInt16 = 0
+    /// The position after that command, if it is a turn that `needsPosition`.
+    var position: EventPosition?
+    var endedLives: [ActorPath] = []
     var queued: [QueuedMessage] = []
     var armed: [ArmedTimer] = []
     /// Idempotency keys that it brought.

@@ -41,6 +41,8 @@ public struct Turn: Hashable, Sendable {
     public var timers: [TimerChange]
     /// For those who listen now. They are handed to the leader with the outcome, and not kept.
     public var events: [[UInt8]]
+    /// Its outcome and its stored reply get the actor's `EventPosition`. This waits for the version gate.
+    var needsPosition = false
 
     public init(
         path: ActorPath, fence: Fence, number: UInt64, basis: Basis, consumed: [Consumption] = [],

@@ -12,6 +12,7 @@ struct ActorService: MeshService {
         case restart(revisions: Set<UInt64>, endsActivations: Bool)
         case page(ActorQuery, limit: Int)
         case census
+        case events(EventRequest)
         /// With `showsCode`, the first member of the state is the version of the code that stored it, or null.
         case watch(path: String, known: UInt64?, showsCode: Bool?)
         case patch(path: String, StatePatch)
@@ -61,6 +62,7 @@ struct ActorService: MeshService {
             guard var listing = found ?? nil else { throw MeshError(.deadlineExceeded, "the listing took too long") }
             if query.limit != nil, !query.isOnlyStuck { listing.actors = listing.actors.map(node.completed) }
             return listing.encoded()
+        case .events(let request): return try await node.answer(request)
         case .census:
             try await node.confirmLeaderships()
             return JSON.encode(node.census)

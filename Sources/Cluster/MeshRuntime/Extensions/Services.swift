@@ -151,7 +151,7 @@ final class Services: Sendable {
         case .expired: MeshError(.deadlineExceeded, "\(service) on \(name) did not answer in time")
         case .tooMany: Self.overloaded(name)
         case .closed, .cancelled: MeshError(.unavailable, "the node is shutting down", retryAfter: .seconds(1))
-        case .disconnected, .accepted, .outcome, .listing, .acknowledged:
+        case .disconnected, .accepted, .outcome, .reply, .listing, .acknowledged:
             MeshError(
                 .unavailable, "the connection to \(name) is down", hint: "'meshnode members' shows its state",
                 retryAfter: .seconds(1))

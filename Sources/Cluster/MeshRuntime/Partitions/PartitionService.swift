@@ -86,6 +86,8 @@ final class PartitionService: ShardService {
             }
         case .accepted(let number, let id): self.surroundings.answer(number, .accepted(id))
         case .ended(let number, let id, let outcome): self.surroundings.answer(number, .outcome(id, outcome))
+        case .replied(let number, let id, let body, let position):
+            self.surroundings.answer(number, .reply(id, body, at: position))
         }
         return nil
     }
@@ -122,7 +124,7 @@ final class PartitionService: ShardService {
                     .deliver(delivery, to: destination, isUnheard: isUnheard))
             case .deliveryAnswer(let answer, let route): self.answer(answer, to: route)
             case .drained: self.surroundings.drained(group)
-            case .noted(let note): self.surroundings.note(note)
+            case .noted(let note): self.surroundings.note(note, of: group)
             case .declined: self.surroundings.declined(group)
             case .events(_, let events): for event in events { self.surroundings.notify(event) }
             }

@@ -65,6 +65,7 @@ final class PartitionSurroundings: Sendable {
     private static let handover: UInt64 = 1 << 60
 
     let watchers = StateWatchers()
+    let publisher: EventPublisher
     let evictor: ActivationEvictor
     private let connections = SetOnce<Connections>()
     private let forwarded = Counter(label: "meshnode_messages_forwarded_total")
@@ -94,6 +95,7 @@ final class PartitionSurroundings: Sendable {
         self.clock = clock
         self.answer = answer
         self.notify = notify
+        self.publisher = EventPublisher(notify: notify)
         self.commandDone = done
         self.parts = Mutex(Parts(leaderless: LeaderlessPartitions(startedAt: clock().now)))
     }
@@ -235,9 +237,12 @@ final class PartitionSurroundings: Sendable {
         return true
     }
 
-    func note(_ note: LeadNote) {
+    func note(_ note: LeadNote, of group: GroupID) {
+        guard let partition = FirstGroups.partition(of: group) else { return }
         switch note {
         case .changed(let path): self.watchers.fire(path)
+        case .emitted(let path, let batch): self.publisher.announce(batch, of: path, in: partition)
+        case .lifeEnded(let path): self.publisher.lifeEnded(at: path, in: partition)
         case .retried(let path, let id, let attempts, let reason):
             self.logger.warning(
                 "a turn failed; its message is tried again",
@@ -260,6 +265,7 @@ final class PartitionSurroundings: Sendable {
 
     /// There are many elections: with --log-level debug they tell how long a partition stood still.
     func note(_ partition: Partition, leader: NodeID?, in term: Term) {
+        self.publisher.leadershipChanged(of: partition)
         let now = self.clock().now
         self.parts.withLock { $0.leaderless.note(partition, hasLeader: leader != nil, at: now) }
         self.logger.debug(

@@ -75,6 +75,10 @@ extension PartitionRouter {
         case .outcome(let id, .reply(let body)):
             self.settle(pending, used: true, at: moment, into: &effects)
             self.end(pending, id, .reply(body), at: moment, into: &effects)
+        case .reply(let id, let body, let position):
+            self.settle(pending, used: true, at: moment, into: &effects)
+            effects.append(.replied(pending.number, id, body, at: position))
+            self.remove(pending, at: moment, into: &effects)
         case .outcome(let id, .failed(let error)):
             self.failed(pending, id, error, isCurrent: isCurrent, at: moment, into: &effects)
         case .refused(let error):
@@ -377,7 +381,7 @@ extension PartitionAnswer {
     /// Nobody else would have said so. A node without a replica learns in no other way who leads.
     fileprivate var isWordOfLeader: Bool {
         switch self {
-        case .accepted, .outcome, .session, .sessionExpired, .outOfOrder: true
+        case .accepted, .outcome, .reply, .session, .sessionExpired, .outOfOrder: true
         case .refused(let error): error.code == .notFound
         case .elsewhere, .deadLetters, .erased, .repaired: false
         }

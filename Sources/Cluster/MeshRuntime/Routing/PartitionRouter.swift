@@ -63,6 +63,8 @@ public struct PartitionRouter {
         /// The client's message is committed; its outcome follows, if that was asked for.
         case accepted(UInt64, MessageID)
         case ended(UInt64, MessageID, Outcome)
+        /// It has ended with the reply of a method.
+        case replied(UInt64, MessageID, [UInt8], at: EventPosition)
     }
 
     /// One sending of something to one node.

@@ -14,6 +14,8 @@ public final class Subjects: MeshService {
         case messages([[UInt8]])
         /// So many messages were lost because the subscriber was too slow.
         case dropped(Int)
+        /// Messages may be lost because a publisher's node did not reach this one.
+        case missed
     }
 
     /// The first line of a request between nodes. The payload follows.
@@ -39,6 +41,8 @@ public final class Subjects: MeshService {
         let namespace: String?
         let queue: MessageQueue
         let dropped = Atomic(0)
+        let hasMissed = Atomic(false)
+        let since = ContinuousClock.now
 
         init(pattern: NamePattern, group: String?, namespace: String?, bytesMax: Int) {
             self.namespace = namespace
@@ -54,10 +58,12 @@ public final class Subjects: MeshService {
     public let name = "subjects"
     private let mesh: any MeshClient
     private let bufferBytesMax: Int
+    private let losses: SubjectLosses
     private let subscribers = Mutex<[Subscriber]>([])
 
     public init(mesh: any MeshClient, bufferBytesMax: Int = 4 << 20) {
         self.mesh = mesh
+        self.losses = SubjectLosses(mesh: mesh)
         self.bufferBytesMax = bufferBytesMax
     }
 
@@ -69,7 +75,8 @@ public final class Subjects: MeshService {
         try await self.mesh.awaitMesh()
         let head = Head(subject: subject, headers: headers, namespace: namespace)
         var candidates: [String: [NodeID]] = [:]
-        for (node, groups) in await self.offer(payload, self.mesh.members.map { ($0, head) }) {
+        let answers = await self.offer(payload, self.mesh.members.map { ($0, head) })
+        for (node, groups) in answers {
             for (group, count) in groups { candidates[group, default: []] += repeatElement(node, count: count) }
         }
         let chosen = candidates.compactMap { group, nodes in
@@ -77,7 +84,11 @@ public final class Subjects: MeshService {
                 ($0, Head(subject: subject, headers: headers, group: group, namespace: namespace))
             }
         }
-        _ = await self.offer(payload, chosen)
+        var unconfirmed = chosen.map(\.0)
+        for (node, _) in await self.offer(payload, chosen) {
+            if let index = unconfirmed.firstIndex(of: node) { unconfirmed.remove(at: index) }
+        }
+        self.losses.published(confirmedBy: answers.map(\.0).filter { !unconfirmed.contains($0) })
     }
 
     /// Publishes to this node's subscribers only, for news that every node learns by itself.
@@ -96,11 +107,21 @@ public final class Subjects: MeshService {
         self.subscribers.withLock { $0.append(subscriber) }
         defer { self.subscribers.withLock { $0.removeAll { $0 === subscriber } } }
         try await deliver(.ready)
+        async let _: Void = self.losses.watch(service: self.name) { self.reportLoss(at: $0) }
         while true {
-            let messages = try await subscriber.queue.receive()
+            let messages = try await subscriber.queue.receive().filter { !$0.isEmpty }
             let dropped = subscriber.dropped.exchange(0, ordering: .relaxed)
-            try await deliver(.messages(messages))
+            let hasMissed = subscriber.hasMissed.exchange(false, ordering: .relaxed)
+            if !messages.isEmpty { try await deliver(.messages(messages)) }
             if dropped > 0 { try await deliver(.dropped(dropped)) }
+            if hasMissed { try await deliver(.missed) }
+        }
+    }
+
+    private func reportLoss(at time: ContinuousClock.Instant) {
+        for subscriber in self.subscribers.withLock({ $0 }) where subscriber.since <= time {
+            // An empty message wakes the subscriber.
+            if !subscriber.hasMissed.exchange(true, ordering: .relaxed) { subscriber.queue.append([]) }
         }
     }
 
@@ -109,23 +130,23 @@ public final class Subjects: MeshService {
     public func answer(_ request: [UInt8]) async -> [UInt8] {
         guard let end = request.firstIndex(of: 0x0A), let head = try? JSON.decode(Head.self, from: request[..<end])
         else {
-            return []
+            return self.losses.answer(request)
         }
         return JSON.encode(self.deliver(head, Array(request[(end + 1)...])))
     }
 
     /// Returns the answers of the members that gave one.
     private func offer(_ payload: [UInt8], _ targets: [(NodeID, Head)]) async -> [(NodeID, [String: Int])] {
-        await withTaskGroup(of: (NodeID, [String: Int]).self) { tasks in
+        await withTaskGroup(of: (NodeID, [String: Int]?).self) { tasks in
             for (node, head) in targets {
                 tasks.addTask {
                     let answer = try? await self.mesh.request(
                         Lines.join(head, [payload]), of: self.name, on: node, timeout: Self.timeout)
-                    return (node, (try? JSON.decode([String: Int].self, from: answer ?? [])) ?? [:])
+                    return (node, try? JSON.decode([String: Int].self, from: answer ?? []))
                 }
             }
             var answers: [(NodeID, [String: Int])] = []
-            for await answer in tasks { answers.append(answer) }
+            for await (node, groups) in tasks { if let groups { answers.append((node, groups)) } }
             return answers
         }
     }

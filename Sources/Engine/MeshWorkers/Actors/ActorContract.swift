@@ -52,6 +52,8 @@ public struct ActorContract: Codable, Hashable, Sendable {
     var migrates: Bool?
     /// The version before this one may go on with its states, despite the migration.
     var isRollbackSafe: Bool?
+    /// How many of its newest events an actor keeps.
+    var keptEvents: UInt32?
     var timeoutMilliseconds: UInt32?
     var retry: Retry?
 
@@ -98,6 +100,9 @@ public struct ActorContract: Codable, Hashable, Sendable {
         if names.count > Self.methodsMax { return "it has more than \(Self.methodsMax) methods" }
         if !(1...128).contains(self.version?.utf8.count ?? 1) { return "its version must have 1 to 128 bytes" }
         if !Self.timeouts.contains(self.timeoutMilliseconds ?? 1) { return "its timeout must be 1 ms to 24 h" }
+        guard StateChange.keptEventsRange.contains(self.keptEvents ?? 1) else {
+            return "its kept_events must be from 1 to \(StateChange.keptEventsRange.upperBound)"
+        }
         return self.retryPolicy?.complaint
     }
 
@@ -108,6 +113,7 @@ public struct ActorContract: Codable, Hashable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case description, version, methods, watchable, retry, migrates
+        case keptEvents = "kept_events"
         case isRollbackSafe = "safe_rollback"
         case stateSchema = "state_schema"
         case timeoutMilliseconds = "timeout_ms"

@@ -99,6 +99,7 @@ final class ServedActor: Sendable {
             let origin = TurnStarts.Origin(message: order.envelope.message.id, key: answer.key)
             turn.sendings += try TurnStarts.sendings(starts, of: origin, at: order.path)
         }
+        turn.partitionChanges += try TurnEvents.changes(answer.emits, keeping: self.spec.contract?.keptEvents)
         guard order.isRead else { return turn }
         // Only code that knows the method as read-only keeps the method's own writes out of a migration.
         let onlyMigrates =

@@ -5,6 +5,8 @@ internal import MeshMailboxes
 /// The `answer` frame of an actor's turn.
 struct WorkerAnswer {
     let turn: TurnAnswer
+    /// The events, as the worker has listed them.
+    let emits: [UInt8]?
     /// The runs to start, as the worker has listed them.
     let starts: [UInt8]?
     /// Deletions come first. A list, since a dictionary would take two spellings of `é` for one key.
@@ -24,6 +26,7 @@ struct WorkerAnswer {
         guard members["id"] != nil else { throw Self.invalid("'answer' is not an object with the message's 'id'") }
         guard members.count == pairs.count else { throw .answerIsNotJSON }
         self.turn = try ExecLine.answer(in: frame.bytes, members: members, to: id.description, retry: retry).turn
+        self.emits = members["emit"].map { Array(frame.bytes[$0]) }
         self.starts = members["start"].flatMap {
             frame.bytes[$0].first == UInt8(ascii: "n") ? nil : Array(frame.bytes[$0])
         }

@@ -314,6 +314,8 @@ final class LeadGroup {
 
     private func perform(_ output: PartitionOutput, of number: Int) {
         switch output {
+        case .answer(let requester, .reply(let id, let body, _)):
+            self.answers.append((requester, .outcome(id, .reply(body))))
         case .answer(let requester, let answer): self.answers.append((requester, answer))
         case .run(let order, let host): self.run(order, on: host, for: number)
         case .release(let id, _, _):

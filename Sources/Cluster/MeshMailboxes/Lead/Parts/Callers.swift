@@ -67,11 +67,13 @@ struct Callers {
 
     /// The message has ended. If it was a repeat, the outcome is that of `original`.
     mutating func finish(
-        _ id: MessageID, _ outcome: Outcome, of original: MessageID? = nil, into effects: inout Effects
+        _ id: MessageID, _ outcome: Outcome, of original: MessageID? = nil, at position: EventPosition? = nil,
+        into effects: inout Effects
     ) {
         let named = original ?? id
         for waiter in self.waiters.finish(id) {
-            effects.put(.answer(waiter.requester, waiter.wantsOutcome ? .outcome(named, outcome) : .accepted(named)))
+            let answer = waiter.wantsOutcome ? PartitionAnswer(outcome, of: named, at: position) : .accepted(named)
+            effects.put(.answer(waiter.requester, answer))
         }
     }
 
@@ -94,6 +96,8 @@ struct Callers {
         switch outcome {
         case .accepted, .delayed: self.accept(id, into: &effects)
         case .duplicate(let original, .finished(let outcome)): self.finish(id, outcome, of: original, into: &effects)
+        case .duplicate(let original, .replied(let body, let position)):
+            self.finish(id, .reply(body), of: original, at: position, into: &effects)
         case .duplicate(let original, .unknown)
         where state.outcome(of: original) != nil || state.actor(path)?.isBusy != true:
             let lost = MeshError(

@@ -40,6 +40,6 @@ struct RefusedRequest: Sendable {
         let outcome = record.outcome ?? state.outcome(of: record.id)
         if record.outcome == nil, case .failed(let error) = outcome, error.code == .deadlineExceeded { return nil }
         return record.mismatch(key: self.key, body: self.body)
-            ?? .duplicate(of: record.id, outcome.map { .finished($0) } ?? .waiting)
+            ?? .duplicate(of: record.id, record.progress ?? state.progress(of: record.id) ?? .waiting)
     }
 }

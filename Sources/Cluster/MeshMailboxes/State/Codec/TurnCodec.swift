@@ -14,7 +14,7 @@ extension WireWriter {
         self.write(turn.path)
         self.write(turn.fence)
         self.write(turn.number)
-        self.write(turn.basis)
+        self.write(turn.basis, adding: turn.needsPosition ? positionFlag : 0)
         self.write(UInt16(turn.consumed.count))
         for consumption in turn.consumed { self.write(consumption) }
         self.write(changes: turn.changes)
@@ -50,13 +50,13 @@ extension WireWriter {
         }
     }
 
-    private mutating func write(_ basis: Turn.Basis) {
+    private mutating func write(_ basis: Turn.Basis, adding flag: UInt8) {
         switch basis {
         case .version(let version):
-            self.write(1 as UInt8)
+            self.write(1 | flag)
             self.write(version)
         case .reads(let reads):
-            self.write(2 as UInt8)
+            self.write(2 | flag)
             self.write(UInt16(reads.count))
             for read in reads {
                 self.write(text: read.key)
@@ -142,7 +142,9 @@ extension WireReader {
         let start = self.offset
         turn.number = try self.read()
         guard turn.number > 0 else { throw WireError(.invalidValue, at: start) }
-        turn.basis = try self.basis()
+        let tag = try self.read(UInt8.self)
+        turn.needsPosition = tag & positionFlag != 0
+        turn.basis = try self.basis(tag & ~positionFlag)
         for _ in 0..<(try self.count(limit: Turn.consumedMax)) { turn.consumed.append(try self.consumption()) }
         turn.changes = try self.stateChanges()
         turn.outbox = try self.outgoingLetters()
@@ -179,9 +181,9 @@ extension WireReader {
         }
     }
 
-    private mutating func basis() throws(WireError) -> Turn.Basis {
-        let start = self.offset
-        switch try self.read(UInt8.self) {
+    private mutating func basis(_ tag: UInt8) throws(WireError) -> Turn.Basis {
+        let start = self.offset - 1
+        switch tag {
         case 1: return .version(try self.read())
         case 2:
             var reads: [KeyRead] = []
@@ -251,3 +253,6 @@ extension WireReader {
         try self.flag() ? try self.fingerprint() : nil
     }
 }
+
+/// Is added to the tag of a turn's basis if it `needsPosition`.
+private let positionFlag: UInt8 = 0x80

@@ -29,6 +29,8 @@ public struct ActorLife: Hashable, Sendable {
 extension ActorRecord {
     /// What a record keeps of the actor's present life. An actor that has never needed one has none.
     public struct Life: Hashable, Sendable {
+        /// The number of its oldest events that are no longer kept.
+        var trimmedEvents: UInt64 = 0
         public var id: ActorLife
         /// The number of the newest kept event, or 0.
         public var lastEvent: UInt64 = 0
