@@ -36,6 +36,9 @@ struct ClusterCommand: AsyncParsableCommand {
     @Flag(help: "Clients call, send to and read actors with methods instead, in bursts.")
     var methods = false
 
+    @Flag(help: "With --methods: the actors emit events, and have listeners.")
+    var listeners = false
+
     @Flag(help: "Idempotency keys name slots, and late copies of their messages arrive.")
     var slots = false
 
@@ -118,6 +121,7 @@ struct ClusterCommand: AsyncParsableCommand {
         scenario.shards = self.shards
         scenario.seed = seed
         scenario.duration = self.series.minutes.duration
+        scenario.hasListeners = self.listeners
         scenario.operations = self.operations
         scenario.hasMethods = self.methods
         scenario.hasSlots = self.slots
@@ -172,6 +176,9 @@ extension ClusterReport {
             "retries \(self.counters.retries)",
             "unknown \(self.counters.unanswered)",
             "dead letters \(self.counters.deadLetters)",
+            self.scenario.hasListeners
+                ? "listened \(self.counters.listenerConnections) times, to \(self.counters.listenerEvents) events and "
+                    + "\(self.counters.listenerGaps) gaps" : nil,
             self.counters.silences == 0 ? nil : "silences \(self.counters.silences)",
             self.counters.undecided == 0 ? nil : "undecided \(self.counters.undecided)",
             "trace \(String(self.hash, radix: 16))",
@@ -196,7 +203,8 @@ extension ClusterScenario {
         let workstations = self.workstations == 0 ? nil : "--workstations \(self.workstations)"
         let hung = self.hungDisks == 0 ? nil : "--hung-disks \(self.hungDisks)"
         let flaw = self.partitionFlaw.map { "--flaw \($0)" }
-        return (words + [workstations, hung, self.faults.argument, kept, flaw].compactMap(\.self)).joined(
+        let listeners = self.hasListeners ? "--listeners" : nil
+        return (words + [listeners, workstations, hung, self.faults.argument, kept, flaw].compactMap(\.self)).joined(
             separator: " ")
     }
 }

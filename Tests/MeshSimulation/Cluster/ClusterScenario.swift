@@ -24,6 +24,8 @@ public struct ClusterScenario: Sendable {
     public var faults = ConsensusScenario.Faults.only([])
     /// Operations that clients begin in a virtual second, whether or not earlier ones are answered.
     public var operations = 100
+    /// The actors with methods emit events, and have listeners.
+    public var hasListeners = false
     /// Clients call actors with methods, instead of built-in actors and chains.
     public var hasMethods = false
     /// Idempotency keys name slots, and late copies of their messages arrive.
@@ -157,6 +159,10 @@ public struct ClusterCounters: Sendable {
     public var events = 0
     public var turns = 0
     public var frames = 0
+    /// What the listeners of actors have got.
+    public var listenerConnections = 0
+    public var listenerEvents = 0
+    public var listenerGaps = 0
     public var messages = 0
     public var elections = 0
     public var operations = 0

@@ -302,6 +302,9 @@ extension ClusterSimulation {
         case .accepted:
             if !operation.isAsk { self.end(client, .done([])) }
         case .outcome(_, .reply(let body)): self.end(client, .done(body))
+        case .reply(_, let body, let position):
+            self.note(reply: body, at: position, to: number)
+            self.end(client, .done(body))
         case .outcome(_, .failed(let error)):
             if !self.endsByRefusal(client, operation, error) { self.failed(client, operation, error) }
         case .session(let id?):

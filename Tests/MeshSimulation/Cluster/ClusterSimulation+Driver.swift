@@ -131,6 +131,7 @@ extension ClusterSimulation {
         self.perform(turn, of: executor, process)
         for change in turn.roles {
             let partition = change.group.partition
+            self.forgetFollowers(of: change.group, on: host)
             self.route(.leader(partition, change.leader(seenFrom: process.id)), of: partition, on: host)
         }
         for (number, result) in turn.results where number != 0 {

@@ -49,7 +49,8 @@ extension ClusterSimulation {
             case .deliveryAnswer(let answer, let route): self.answer(answer, to: route, process, from: host)
             case .drained: self.drained(group, process)
             case .declined: preconditionFailure("the simulator never asks for a handover that may be declined")
-            case .events, .noted: break
+            case .noted(let note): self.announce(note, of: group, on: host)
+            case .events: break
             }
         }
     }

@@ -60,6 +60,9 @@ extension ClusterSimulation {
             self.tell(frame, number: number, to: node, from: host, within: Self.streamTimeout)
         case .accepted(let number, _): self.accepted(number, on: host)
         case .ended(let number, let id, let outcome): self.ended(number, id, outcome, on: host)
+        case .replied(let number, let id, let body, let position):
+            self.note(reply: body, at: position, to: number)
+            self.ended(number, id, .reply(body), on: host)
         }
         return nil
     }

@@ -9,7 +9,7 @@ internal import MeshRuntime
 /// A run is a function of its scenario, like the other simulations. The files beside this one: `+Driver` gives executors their turns,
 /// `+Disk` does jobs, `+Links` carries frames, `+Partitions` does what leaders want, `+Routers` brings requests to them, `+Programs`
 /// hosts actors, `+Meta` places replicas, `+Faults` breaks things, `+Operator` and `+Clients` want something, `+Ending` looks at what
-/// came of it. `+Ledgers` adds actors with methods.
+/// came of it. `+Ledgers` adds actors with methods, and `+Listeners` their events.
 public struct ClusterSimulation {
     /// What is large is kept elsewhere, for the queue moves these about.
     enum Event: Sendable {
@@ -26,6 +26,7 @@ public struct ClusterSimulation {
         indirect case program(Int, life: UInt32, ProgramEvent)
         case look(Int, life: UInt32)
         case exit(Int, life: UInt32)
+        indirect case listening(Listening.Event)
         case arrival
         case attempt(Int, after: UInt64)
         case timeout(Int, attempt: UInt64)
@@ -82,6 +83,7 @@ public struct ClusterSimulation {
     var lateCopies: [ClusterOperation] = []
     var attempts: [UInt64: Attempt] = [:]
     var lastAttempt: UInt64 = 0
+    var listening = Listening()
     var lastName: UInt32 = 0
     /// When clients last wanted each group to write.
     var askedAt: [GroupID: VirtualTime] = [:]
@@ -195,6 +197,7 @@ public struct ClusterSimulation {
         self.queue.schedule(.arrival, at: ClusterScenario.firstArrival)
         self.queue.schedule(.administer, at: .zero + .milliseconds(500))
         self.planHungDisks()
+        self.beginListening()
     }
 
     /// There is a process, and it is not stopped.
@@ -218,6 +221,7 @@ public struct ClusterSimulation {
         case .program(let host, let life, let event): self.happened(event, on: host, life: life)
         case .look(let host, let life): self.look(host, life: life)
         case .exit(let host, let life): self.exit(host, life: life)
+        case .listening(let event): self.happened(event)
         case .arrival: self.arrive()
         case .attempt(let client, let attempt): self.attempt(client, after: attempt)
         case .timeout(let client, let attempt): self.timeout(client, attempt: attempt)

@@ -43,7 +43,8 @@ extension ClusterSimulation {
         if trouble == 4 { return .gone }
         if trouble == 5 { return .report(.failed(.postponed, MeshError(.unavailable, "no worker, as simulated"))) }
         let wall = self.wall
-        let end = self.ledgers.book.turn(order, of: ledger, &state, wall: wall, random: &self.random)
+        var end = self.ledgers.book.turn(order, of: ledger, &state, wall: wall, random: &self.random)
+        if self.scenario.hasListeners { ListenerModel.emit(in: &end, book: self.ledgers.book) }
         guard trouble == 6, case .finished(var result) = end else { return .report(end) }
         // Only the leader sees this fault, so the program goes on from a state that is never committed.
         result.keys = ActorState.keysMax + 1
@@ -126,6 +127,7 @@ extension ClusterSimulation {
         self.ledgers.count(.credit, committed.count { $0.method == .credit })
         self.ledgers.count(.tick, committed.count { $0.method == .tick })
         self.watchLedgers { _ throws(LedgerWatch.Finding) in try history.check() }
+        self.checkListeners(heads: heads)
     }
 }
 
