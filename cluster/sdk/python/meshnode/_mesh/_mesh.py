@@ -11,12 +11,10 @@ import logging
 import os
 import socket
 import sys
-from collections.abc import AsyncGenerator, Callable, Coroutine, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, TypeVar, overload
 
 from .. import _processes, _threads
-from .._actors._actor import Actor
-from .._actors._watch import watch_state
 from .._client._input_errors import with_input_errors
 from .._client._observe import LogLevel
 from .._client._runs import Run
@@ -42,7 +40,6 @@ from ._sources import Host
 
 F = TypeVar("F", bound=Callable[..., Any])
 C = TypeVar("C", bound=type)
-S = TypeVar("S")
 M = TypeVar("M", bound="AgentMesh")
 log = logging.getLogger("meshnode")
 _ATTACH_SECONDS = 30
@@ -179,6 +176,8 @@ class AgentMesh(Host):
         retry: Retry | int | None = None,
         watchable: bool = False,
         safe_rollback: bool = False,
+        user: str | None = None,
+        kept_events: int | None = None,
     ) -> Callable[[C], C]:
         """Registers a class as a virtual actor. Each path that matches has an instance, a mailbox and a state.
 
@@ -194,36 +193,21 @@ class AgentMesh(Host):
         and 10 attempts in about 10 minutes. Other classes have neither by default.
         Actors move to the workers of the newest `version`. With `watchable`, every caller may also `watch` an actor.
         With `safe_rollback`, the version before this one may go on with a state that this one has migrated.
+
+        `user` names the end user whose data the actor holds, as in `user="{customer}"`, so that erasing that user
+        removes the actor. `kept_events` is how many events a listener can catch up on, by default 1,000.
         """
         if not isinstance(path, str):
             raise TypeError('an actor needs a path: @mesh.actor("/carts/{user}")')
         names = dict(sys._getframe(1).f_locals)
 
         def register(cls: C) -> C:
-            options = ActorOptions(version, timeout, retry, watchable, safe_rollback)
+            options = ActorOptions(version, timeout, retry, watchable, safe_rollback, user, kept_events)
             definition = ActorDefinition(cls, path, name, stop, restarts, middleware, mailbox_limit, names, options)
             self._register(self._actors, definition.name, definition)
             return cls
 
         return register
-
-    @overload
-    def watch(self, actor: type[Actor[S]]) -> AsyncGenerator[S]: ...
-    @overload
-    def watch(self, actor: str) -> AsyncGenerator[dict[str, Any]]: ...
-    async def watch(self, actor: type[Actor[Any]] | str) -> AsyncGenerator[Any]:
-        """Yields an actor's state at once, and again when it changes. It may skip states, but never the latest.
-
-            async for wallet in mesh.watch(Account.at("ann")):
-                print(wallet.balance)
-
-        For a path, it yields the stored keys. It needs an admin, or an actor with `watchable=True`.
-        A state that the class has yet to migrate raises a `MeshError` with the code `unmigrated_state`.
-        """
-        await self._ready()
-        async with contextlib.aclosing(watch_state(self._transport, actor)) as states:
-            async for state in states:
-                yield state
 
     async def send(
         self,
