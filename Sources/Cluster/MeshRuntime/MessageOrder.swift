@@ -23,7 +23,8 @@ struct MessageOrder: Sendable {
         case (.outcome, .outcome(let id, .reply(let body))):
             MessageReply(id: (self.visibleID ?? id).description, body: body)
         case (.outcome, .reply(let id, let body, let position)):
-            MessageReply(id: (self.visibleID ?? id).description, body: body, position: position.text(for: self.letter.path))
+            MessageReply(
+                id: (self.visibleID ?? id).description, body: body, position: position.text(for: self.letter.path))
         default: nil
         }
     }

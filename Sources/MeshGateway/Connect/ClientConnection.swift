@@ -195,7 +195,7 @@ final class ClientConnection: Sendable {
 
     /// Leaves the body to a listener, if the route has offered one. The request's task can then end.
     private func handOver(_ response: Response, as id: UInt64, in exchange: FrameExchange) -> Bool {
-        guard let start = exchange.takeover, response.body.contentLength == nil,
+        guard exchange.takeover != nil, response.body.contentLength == nil,
             let loop = self.opening.connection?.channel.eventLoop
         else { return false }
         var head = ResponseFrame(id)
@@ -205,7 +205,7 @@ final class ClientConnection: Sendable {
             loop: loop, timeout: self.service.limits.writeTimeout, isFull: { self.outbox.isFull },
             write: { self.outbox.append(ResponseFrame.part(id, $0)) },
             close: { self.end(id, with: ResponseFrame(id).end($0 ? "broken" : nil)) })
-        exchange.hand(to: start(outlet))
+        exchange.startListener(at: outlet)
         return true
     }
 

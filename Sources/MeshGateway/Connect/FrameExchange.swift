@@ -29,9 +29,12 @@ final class FrameExchange: Sendable {
         set { self.state.withLock { $0.takeover = newValue } }
     }
 
-    /// From now on, the client's confirmations and its hanging up go to the listener.
-    func hand(to listener: EventListener) {
-        self.update { ($0.takeover, $0.listener, $0.isStreaming) = (nil, listener, true) }
+    /// Starts the listener of `takeover`. The client's confirmations and its hanging up go to it from then on.
+    func startListener(at outlet: EventListener.Outlet) {
+        self.update { state in
+            state.listener = state.takeover.take()?(outlet)
+            state.isStreaming = true
+        }
     }
 
     /// Runs `serve`, and cancels it when the client hangs up after `allowCancellation`.

@@ -14,7 +14,8 @@ final class ActorFeeds: Sendable {
 
     /// - Parameter namespace: the caller's. It gets events only while `actorNamespace` is the same.
     func listen(
-        to path: ActorPath, after position: EventPosition?, at outlet: EventListener.Outlet, holding place: Permits.Permit,
+        to path: ActorPath, after position: EventPosition?, at outlet: EventListener.Outlet,
+        holding place: Permits.Permit,
         namespace: String?, actorNamespace: @escaping @Sendable () -> String?
     ) -> EventListener {
         self.feeds.withLock { feeds in

@@ -159,7 +159,8 @@ final class EventListener: Sendable {
     private func sequelWithBacklog(_ state: inout State) -> Sequel {
         let since = state.stalledSince ?? .now()
         state.stalledSince = since
-        guard state.backlogBytes <= Self.backlogBytesMax, NIODeadline.now() < since + TimeAmount(self.outlet.timeout) else {
+        guard state.backlogBytes <= Self.backlogBytesMax, NIODeadline.now() < since + TimeAmount(self.outlet.timeout)
+        else {
             return .close(isBroken: true)
         }
         if !exchange(&state.hasTimer, with: true) {

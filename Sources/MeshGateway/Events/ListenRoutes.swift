@@ -2,6 +2,7 @@ internal import HTTPTypes
 internal import HummingbirdCore
 package import MeshAPI
 internal import MeshCore
+internal import MeshEngine
 internal import MeshJournal
 internal import MeshMailboxes
 internal import MeshPlacement
@@ -83,7 +84,9 @@ package struct ListenRoutes: RouteGroup {
             for piece in pieces { unfinished += piece }
             // A comment may follow any write, so an event must not be written in parts.
             let lineFeed = UInt8(ascii: "\n")
-            if let last = unfinished.indices.dropFirst().last(where: { unfinished[$0] == lineFeed && unfinished[$0 - 1] == lineFeed }) {
+            if let last = unfinished.indices.dropFirst().last(where: {
+                unfinished[$0] == lineFeed && unfinished[$0 - 1] == lineFeed
+            }) {
                 let events = String(decoding: unfinished[...last], as: UTF8.self)
                 unfinished = Array(unfinished[(last + 1)...])
                 try await stream.write(events)

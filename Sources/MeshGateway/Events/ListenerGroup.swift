@@ -51,7 +51,8 @@ final class ListenerGroup: Sendable {
         let namespace = self.actorNamespace()
         func admits(_ listener: EventListener) -> Bool {
             guard let own = listener.namespace, own != namespace else { return true }
-            listener.end(with: EventPiece.pieces(of: MeshError(.notFound, "the namespace \(own) no longer has this actor")))
+            listener.end(
+                with: EventPiece.pieces(of: MeshError(.notFound, "the namespace \(own) no longer has this actor")))
             return false
         }
         var pieces: [EventPiece] = []

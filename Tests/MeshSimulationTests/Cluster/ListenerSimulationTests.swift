@@ -14,7 +14,9 @@ struct ListenerSimulationTests {
         return simulation.run()
     }
 
-    @Test("see exactly the committed events, or a gap", arguments: [[.lostleader], [.partition, .pause]] as [Set<ConsensusFault>])
+    @Test(
+        "see exactly the committed events, or a gap",
+        arguments: [[.lostleader], [.partition, .pause]] as [Set<ConsensusFault>])
     func committedEvents(faults: Set<ConsensusFault>) {
         let report = self.run(faults)
         #expect(report.violation == nil)
@@ -24,6 +26,7 @@ struct ListenerSimulationTests {
 
     @Test("show a follower that skips lost news")
     func plantedBug() {
-        #expect(self.run([.lostleader], flaw: .lostEventsSkipped).violation?.check == "listeners see the committed events")
+        #expect(
+            self.run([.lostleader], flaw: .lostEventsSkipped).violation?.check == "listeners see the committed events")
     }
 }

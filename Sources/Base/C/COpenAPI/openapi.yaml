@@ -2085,7 +2085,13 @@ paths:
          {$ref: '#/components/parameters/Traceparent'}, {$ref: '#/components/parameters/Priority'},
          {$ref: '#/components/parameters/Sender'}, {$ref: '#/components/parameters/Deadline'}, {$ref: '#/components/parameters/ActorMethod'}]
       requestBody: {content: {application/json: {schema: {}}, application/octet-stream: {}}}
-      responses: {'200': {description: OK, content: {application/json: {schema: {}}, application/octet-stream: {}}}, default: *error}
+      responses:
+        '200':
+          description: OK
+          headers:
+            Meshnode-Position: {schema: {type: string}, description: "For a method, the position in the actor's events at the end of its turn."}
+          content: {application/json: {schema: {}}, application/octet-stream: {}}
+        default: *error
   /v1/actors:
     get:
       operationId: listActors
@@ -2207,6 +2213,16 @@ paths:
                 version: {type: [string, 'null']}
                 force: {type: boolean, description: Pins a version that cannot read the stored states.}
       responses: {'204': {description: Done}, default: *error}
+  /v1/events/{path}:
+    parameters: [{$ref: '#/components/parameters/Rest'}]
+    get:
+      operationId: listenToActor
+      tags: [Actors]
+      summary: Stream an actor's events. They are named `ready`, `event`, `gap` and `error`, and their ids are positions.
+      parameters:
+        - {name: after, in: query, schema: {type: string}, description: 'The position of an event or a reply. Without one, the stream begins now.'}
+        - {$ref: '#/components/parameters/LastEventID'}
+      responses: {'200': {description: OK, content: {text/event-stream: {}}}, default: *error}
   /v1/watch/{path}:
     parameters: [{$ref: '#/components/parameters/Rest'}]
     get:

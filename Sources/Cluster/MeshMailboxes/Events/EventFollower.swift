@@ -96,7 +96,9 @@ public struct EventFollower<Listener: Sendable>: Sendable {
         let isForHead = self.needsRead || !self.held.batches.isEmpty
         guard self.reading == nil, isForHead || !self.waiting.isEmpty else { return }
         let numbers = self.waiting.compactMap { $0.request.position?.number }
-        let start = numbers.first.flatMap { first in numbers.filter { $0 <= first && first - $0 < Self.sharedSpan }.min() }
+        let start = numbers.first.flatMap { first in
+            numbers.filter { $0 <= first && first - $0 < Self.sharedSpan }.min()
+        }
         effects.append(.read(after: isForHead ? self.head?.number ?? start : start))
         self.needsRead = false
         self.readCount += 1

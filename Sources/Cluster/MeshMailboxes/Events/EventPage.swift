@@ -51,7 +51,8 @@ public struct EventPage: Hashable, Sendable {
         }
 
         /// - Parameter answers: those of `reads(of:)`.
-        public init(of path: ActorPath, _ answers: [[StorageEntry]], in incarnation: GroupIncarnation) throws(WireError) {
+        public init(of path: ActorPath, _ answers: [[StorageEntry]], in incarnation: GroupIncarnation) throws(WireError)
+        {
             var (applied, lastEnd, life) = (0 as LogIndex, 0 as UInt64, ActorRecord.Life?.none)
             for entry in answers.joined() {
                 switch try PartitionKeys.kind(of: entry.key) {
@@ -76,8 +77,10 @@ public struct EventPage: Hashable, Sendable {
                 return nil
             }
             return .range(
-                prefix: PartitionKeys.events(of: self.path, life), start: PartitionKeys.event(number + 1, of: self.path, life),
-                limit: Int(min(self.page.head.number - number, UInt64(EventPage.countMax))), bytesMax: EventPage.bytesMax)
+                prefix: PartitionKeys.events(of: self.path, life),
+                start: PartitionKeys.event(number + 1, of: self.path, life),
+                limit: Int(min(self.page.head.number - number, UInt64(EventPage.countMax))),
+                bytesMax: EventPage.bytesMax)
         }
 
         /// - Parameter rows: the answer to `rows(after:)`, if there was such a read.
@@ -89,7 +92,8 @@ public struct EventPage: Hashable, Sendable {
                 page.trimmed = number + 1
                 return page
             }
-            page.batch = EventBatch(rows.map { ActorEvent(row: $0.value) }, end: page.head.at(number + UInt64(rows.count)))
+            page.batch = EventBatch(
+                rows.map { ActorEvent(row: $0.value) }, end: page.head.at(number + UInt64(rows.count)))
             return page
         }
     }

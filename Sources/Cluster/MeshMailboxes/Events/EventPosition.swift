@@ -19,7 +19,9 @@ public struct EventPosition: Hashable, Sendable {
     }
 
     /// The position of an actor whose record has this life after a command of the log.
-    public init(of life: ActorRecord.Life?, in incarnation: GroupIncarnation, at index: LogIndex, command: UInt16 = .max) {
+    public init(
+        of life: ActorRecord.Life?, in incarnation: GroupIncarnation, at index: LogIndex, command: UInt16 = .max
+    ) {
         self.history = UInt32(truncatingIfNeeded: incarnation.id) ^ incarnation.counter
         self.place = (life?.id.index ?? index) << 16 | UInt64(life?.id.command ?? command)
         self.number = life?.lastEvent ?? 0

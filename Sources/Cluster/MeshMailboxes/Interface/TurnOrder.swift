@@ -139,6 +139,7 @@ public struct TurnResult: Hashable, Sendable {
 
     /// Nothing that is stored shows that the turn was ever run.
     var isReadOnly: Bool {
-        self.changes.allSatisfy(\.emitsUnkeptEvent) && self.letters.isEmpty && self.timers.isEmpty && self.events.isEmpty
+        self.changes.allSatisfy(\.emitsUnkeptEvent) && self.letters.isEmpty && self.timers.isEmpty
+            && self.events.isEmpty
     }
 }

@@ -127,9 +127,11 @@ extension PartitionLead {
         guard let slot = self.slots[path], case .live(var activation) = slot.phase else { return }
         switch source {
         case .arrival(let arrival) where result.isReadOnly && arrival.mayLeaveNoTrace:
-            return self.hold(arrival, isEphemeral: false, outcome, result, at: path, activation, in: context, into: &effects)
+            return self.hold(
+                arrival, isEphemeral: false, outcome, result, at: path, activation, in: context, into: &effects)
         case .ephemeral(let arrival) where result.isReadOnly:
-            return self.hold(arrival, isEphemeral: true, outcome, result, at: path, activation, in: context, into: &effects)
+            return self.hold(
+                arrival, isEphemeral: true, outcome, result, at: path, activation, in: context, into: &effects)
         case .arrival, .ephemeral, .waiting: break
         }
         let envelope = source.envelope

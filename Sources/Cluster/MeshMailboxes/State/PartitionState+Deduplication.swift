@@ -72,7 +72,9 @@ extension PartitionState {
     }
 
     /// What the message ended with is what repeats are told from now on.
-    mutating func keep(_ outcome: MeshCore.Outcome, of id: MessageID, under key: Fingerprint, at position: EventPosition? = nil) {
+    mutating func keep(
+        _ outcome: MeshCore.Outcome, of id: MessageID, under key: Fingerprint, at position: EventPosition? = nil
+    ) {
         guard var record = self.idempotencyRecord(key) else { return }
         // A message may wait longer than its key is remembered, and a sent one while its slot moves on.
         var isLatest = record.id == id

@@ -42,7 +42,9 @@ final class EventPublisher: Sendable {
     private func send(_ news: EventNews, of path: ActorPath, to nodes: [NodeID]) {
         guard !nodes.isEmpty else { return }
         let body = EventNews.encode([(path, news)])
-        for node in nodes { self.notify(Notice(to: node, service: EventSubscriptions.serviceName, body: body).encoded()) }
+        for node in nodes {
+            self.notify(Notice(to: node, service: EventSubscriptions.serviceName, body: body).encoded())
+        }
     }
 
     // MARK: From the followers
@@ -86,7 +88,9 @@ final class EventPublisher: Sendable {
 
     private func expire() {
         self.state.withLock { state in
-            for partition in Array(state.partitions.keys) { state.partitions[partition]?.expire(at: MonotonicClock.now) }
+            for partition in Array(state.partitions.keys) {
+                state.partitions[partition]?.expire(at: MonotonicClock.now)
+            }
             state.partitions = state.partitions.filter { !$0.value.isEmpty }
             state.hasAlarm = false
             self.setAlarm(&state)

@@ -41,7 +41,9 @@ extension PartitionNode {
     private func events(of path: ActorPath, after number: UInt64?, for node: NodeID) async throws -> EventPage {
         let partition = self.partition(of: path)
         let incarnation = self.surroundings.lane(of: partition)?.driver.inspect { shard -> GroupIncarnation? in
-            guard let replica = shard.replicas[FirstGroups.group(of: partition)], replica.raft.isReady else { return nil }
+            guard let replica = shard.replicas[FirstGroups.group(of: partition)], replica.raft.isReady else {
+                return nil
+            }
             return replica.raft.incarnation
         }
         guard let incarnation else { throw Self.notLeader(of: partition) }

@@ -1,4 +1,4 @@
-package import MeshAPI
+internal import MeshAPI
 package import MeshCore
 package import MeshMailboxes
 internal import Synchronization

@@ -29,6 +29,7 @@ final class SubjectLosses: Sendable {
         /// The last answers of the members that publish.
         var answers: [NodeID: Answer] = [:]
         var nextRound = ContinuousClock.now
+        var watchers = 0
     }
 
     private static let period = Duration.seconds(2)
@@ -66,6 +67,13 @@ final class SubjectLosses: Sendable {
     /// Runs until the task is cancelled. All tasks share one round of questions in each period, and the one that has asked
     /// reports the time of a loss.
     func watch(service: String, report: (ContinuousClock.Instant) -> Void) async {
+        self.state.withLock { $0.watchers += 1 }
+        defer {
+            self.state.withLock { state in
+                state.watchers -= 1
+                if state.watchers == 0 { state.answers = [:] }
+            }
+        }
         repeat {
             let isDue = self.state.withLock { state in
                 guard state.nextRound <= .now else { return false }

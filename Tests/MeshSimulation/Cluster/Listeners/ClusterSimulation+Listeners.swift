@@ -86,7 +86,9 @@ extension ClusterSimulation {
                 return self.soon(.look(listener: index), within: .milliseconds(400))
             }
             self.listening.listeners[index].connection = nil
-            if !self.listening.listeners.contains(where: { $0.connection?.feed == feed }) { self.listening.feeds[key] = nil }
+            if !self.listening.listeners.contains(where: { $0.connection?.feed == feed }) {
+                self.listening.feeds[key] = nil
+            }
             return self.soon(.look(listener: index), within: .seconds(2))
         }
         self.soon(.look(listener: index), within: .milliseconds(400))
@@ -142,7 +144,9 @@ extension ClusterSimulation {
     /// Stands in for a confirmed leader: no replica has seen a later term.
     private func leader(of group: GroupID) -> (place: Listening.Place, applied: LogIndex)? {
         let replicas = self.hosts.indices.compactMap { host in
-            self.hosts[host].process?.raft(of: group) { (host: host, term: $0.term, isReady: $0.isReady, applied: $0.applied) }
+            self.hosts[host].process?.raft(of: group) {
+                (host: host, term: $0.term, isReady: $0.isReady, applied: $0.applied)
+            }
         }
         let term = replicas.map(\.term).max()
         guard let leader = replicas.first(where: { $0.isReady && $0.term == term }), self.isRunning(leader.host) else {
@@ -172,12 +176,14 @@ extension ClusterSimulation {
             let incarnation = self.hosts[leader.host].process?.raft(of: group, { $0.incarnation })
         else { return self.soon(.read(key, feed: feed, after: number)) }
         guard image.applied >= applied else {
-            return self.soon(.answer(key, feed: feed, after: number, leader: leader, applied: applied), within: .milliseconds(20))
+            return self.soon(
+                .answer(key, feed: feed, after: number, leader: leader, applied: applied), within: .milliseconds(20))
         }
         let answers = EventPage.Reading.reads(of: path).map(image.machine.read)
         guard let reading = try? EventPage.Reading(of: path, answers, in: incarnation),
             let page = try? EventPage(
-                decoding: reading.page(with: reading.rows(after: number).map(image.machine.read) ?? [], after: number).encoded())
+                decoding: reading.page(with: reading.rows(after: number).map(image.machine.read) ?? [], after: number)
+                    .encoded())
         else { return self.checks.undecodable(on: leader.host, at: self.now) }
         self.listening.registrations[leader]?[group]?.advance(path, to: page.head)
         // News overtakes a slow answer.
@@ -195,7 +201,9 @@ extension ClusterSimulation {
     }
 
     mutating func forgetFollowers(of group: GroupID, on host: Int) {
-        if self.scenario.hasListeners, let place = self.place(host) { self.listening.registrations[place]?[group] = nil }
+        if self.scenario.hasListeners, let place = self.place(host) {
+            self.listening.registrations[place]?[group] = nil
+        }
     }
 
     mutating func announce(_ note: LeadNote, of group: GroupID, on host: Int) {
@@ -203,18 +211,22 @@ extension ClusterSimulation {
             return
         }
         for node in self.listening.registrations[leader]?[group]?.advance(path, to: batch.end) ?? [] {
-            guard let place = self.places[node].flatMap({ self.place($0) }), self.random.below(16) != 0 else { continue }
+            guard let place = self.places[node].flatMap({ self.place($0) }), self.random.below(16) != 0 else {
+                continue
+            }
             guard let news = try? EventNews.decode(EventNews.encode([(path, .batch(batch))])).first?.news else {
                 return self.checks.undecodable(on: host, at: self.now)
             }
-            self.soon(.input(Listening.Key(place: place, ledger: ledger), feed: nil, .news(news)), within: .microseconds(300))
+            self.soon(
+                .input(Listening.Key(place: place, ledger: ledger), feed: nil, .news(news)), within: .microseconds(300))
         }
     }
 
     // MARK: Checks
 
     mutating func note(reply body: [UInt8], at position: EventPosition, to attempt: UInt64) {
-        guard self.scenario.hasListeners, let operation = self.attempts[attempt].flatMap({ self.clients[$0.client].operation }),
+        guard self.scenario.hasListeners,
+            let operation = self.attempts[attempt].flatMap({ self.clients[$0.client].operation }),
             operation.attempt == attempt, let call = operation.ledgerCall, let entry = Int(digits: body)
         else { return }
         self.listening.replies.append((call.ledger, entry, position))

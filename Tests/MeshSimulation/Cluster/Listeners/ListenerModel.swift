@@ -31,7 +31,8 @@ struct ListenerModel {
     /// Adds the events of a turn. One that is not kept names the entry of the turn's reply.
     static func emit(in end: inout TurnReport.End, book: LedgerBook) {
         guard case .finished(var result) = end, let entry = Int(digits: result.reply) else { return }
-        var events = result.changes.isEmpty ? [] : self.kept(by: entry, in: book).map { ActorEvent(json: $0, isKept: true) }
+        var events =
+            result.changes.isEmpty ? [] : self.kept(by: entry, in: book).map { ActorEvent(json: $0, isKept: true) }
         if entry.isMultiple(of: 2) { events.append(ActorEvent(json: result.reply, isKept: false)) }
         result.changes += events.map { StateChange($0, keeping: Self.keptMax) }
         end = .finished(result)
@@ -66,7 +67,8 @@ struct ListenerModel {
                 isRight = gap == .trimmed && position.number > (before ?? 0) + UInt64(Self.keptMax)
             }
             guard !isRight else { continue }
-            throw Finding(check: Self.check, text: "a listener of \(self.ledger.path) at \(before ?? 0) has got \(item)")
+            throw Finding(
+                check: Self.check, text: "a listener of \(self.ledger.path) at \(before ?? 0) has got \(item)")
         }
         guard number != UInt64(self.events.count) else { return }
         throw Finding(
