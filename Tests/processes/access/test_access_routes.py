@@ -173,6 +173,7 @@ TABLE = {
         POST /v1/send/**
         POST /v1/call/**
         GET /v1/watch/**
+        GET /v1/events/**
         GET /v1/kv
         GET,PUT,DELETE /v1/kv/**
         GET /v1/artifacts
