@@ -113,6 +113,7 @@ final class ServedActor: Sendable {
             turn.sendings += try TurnStarts.sendings(
                 starts, of: self.completing(origin, at: order.path, hub: hub), at: order.path)
         }
+        turn.partitionChanges += try TurnEvents.changes(answer.emits, keeping: self.spec.contract?.keptEvents)
         guard order.isRead else { return turn }
         guard !answer.destroys else {
             throw .invalidAnswer("a read-only method of \(order.path) destroyed it", hint: "remove 'readonly' from it")

@@ -29,6 +29,8 @@ public struct ActorLife: Hashable, Sendable {
 extension ActorRecord {
     /// What a record keeps of the actor's present life. An actor that has never needed one has none.
     public struct Life: Hashable, Sendable {
+        /// The number of its oldest events that are no longer kept.
+        var trimmedEvents: UInt64 = 0
         public var id: ActorLife
         /// It has written a row, and no read has shown that none is left.
         var hasRows = false
