@@ -19,6 +19,7 @@ extension Runtime {
                     to: move.to.map { self.name(of: $0) })
             }, definition: (try? partitions.hosted.kinds.target(of: path).name) ?? "")
         if let place = await self.place(of: path, at: leader) {
+            view.last_change = await self.lastChange(of: path, at: leader)
             view.host = place.host.map { self.name(of: $0) }
             view.token = place.token?.description
             view.waiting = place.waiting

@@ -13,7 +13,6 @@ struct RuntimeMetrics: Sendable {
     let expired = Counter(label: "meshnode_messages_expired_total")
     let deadLetters = Counter(label: "meshnode_messages_dead_lettered_total")
     let malformed = Counter(label: "meshnode_frames_malformed_total")
-    let turn = Timer(label: "meshnode_turn_seconds")
     private let refusedByCode: [MeshError.Code: Counter]
     /// Messages of replicas.
     let unheard: [ReplicaRefusal: Counter]

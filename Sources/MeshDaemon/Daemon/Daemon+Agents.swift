@@ -52,11 +52,11 @@ extension Daemon {
             connectionsMax: settings.activationsMax, served: self.serving,
             programs: ToolProgram.runner(guardian: self.guardian))
         settings.models = NamedModels(models, environment: ProcessInfo.processInfo.environment)
-        settings.telemetry = Telemetry(
-            mesh: self.runtime,
-            exporter: self.traceSettings().map {
-                SpanExporter($0, http: models.http, logger: Logger(label: "telemetry"))
-            })
+        let exporter = self.traceSettings().map {
+            SpanExporter($0, http: models.http, logger: Logger(label: "telemetry"))
+        }
+        settings.telemetry = Telemetry(mesh: self.runtime, exporter: exporter)
+        if let exporter { self.runtime.traceTurns(with: TurnSpans(exporter)) }
         let memory = MemoryService(mesh: self.runtime, models: models)
         settings.releases = self.releases
         settings.pipelines = WorkerSearch(memory)

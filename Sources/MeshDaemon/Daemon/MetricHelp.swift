@@ -68,6 +68,7 @@ enum MetricHelp {
         ("meshnode_activations", "Actors with a running handler on this node."),
         ("meshnode_actors_stuck", "Actors in the partitions led by this node whose messages do not advance."),
         ("meshnode_requests_waiting", "Requests from this node that are waiting for a response."),
+        ("meshnode_turns_total", "Turns that a handler has run, by type of actor, method and outcome."),
         ("meshnode_turn_seconds", "Time that a handler takes to process a message."),
 
         ("meshnode_storage_commit_seconds", "Duration of a database write, including fsync."),

@@ -96,6 +96,10 @@ struct ExplainCommand: DataDirectoryCommand {
             let reason = view.candidates.isEmpty && host == view.leader ? ", which leads its partition" : ""
             printLine("runs at     \(printable(host)), token \(printable(view.token ?? "not granted yet"))\(reason)")
         }
+        if let change = view.last_change {
+            let origin = (change.method.map { " by \($0)" } ?? "") + (change.caller.map { ", from \($0)" } ?? "")
+            printLine("changed     \(wallTime(change.at))\(printable(origin))")
+        }
         if let waiting = view.waiting, waiting > 0 { printLine("waiting     \(waiting)") }
         if let obstacle = view.obstacle { printLine("cannot run  \(printable(obstacle))") }
         self.print(view.candidates)

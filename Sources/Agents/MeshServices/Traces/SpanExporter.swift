@@ -58,8 +58,10 @@ package final class SpanExporter: SpanSink {
         span.attributes = span.attributes.mapValues { redactor.redact($0) }
         span.failure = span.failure.map { redactor.redact($0) }
         let bytes = span.byteCount
+        // Turns can be far more than runs, whose spans they must not crowd out.
+        let countMax = self.settings.queueMax - (span.isOfTurn ? self.settings.queueMax / 4 : 0)
         let fits = self.queue.withLock { queue in
-            guard queue.spans.count < self.settings.queueMax, queue.bytes + bytes <= Self.queueBytesMax else {
+            guard queue.spans.count < countMax, queue.bytes + bytes <= Self.queueBytesMax else {
                 return false
             }
             queue.spans.append(span)

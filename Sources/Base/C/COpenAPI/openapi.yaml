@@ -2238,6 +2238,14 @@ paths:
                   host: {type: string}
                   token: {type: string}
                   waiting: {type: integer}
+                  last_change:
+                    type: object
+                    description: The latest turn that changed the state or the rows. An operator's change removes it.
+                    required: [at]
+                    properties:
+                      at: {type: integer, description: Milliseconds since 1970.}
+                      method: {type: string}
+                      caller: {type: string}
                   obstacle: {type: string}
                   candidates:
                     type: array

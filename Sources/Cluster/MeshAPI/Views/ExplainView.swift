@@ -49,6 +49,20 @@ public struct ExplainView: Codable, Sendable {
         }
     }
 
+    /// The latest turn that changed the actor's state or rows.
+    public struct Change: Codable, Sendable {
+        /// Milliseconds since 1970.
+        public var at: UInt64
+        public var method: String?
+        public var caller: String?
+
+        public init(at time: UInt64, method: String?, caller: String?) {
+            self.at = time
+            self.method = method
+            self.caller = caller
+        }
+    }
+
     public var path: String
     public var partition: Int
     /// Name of the member that leads the partition, if this node knows.
@@ -63,6 +77,7 @@ public struct ExplainView: Codable, Sendable {
     /// What fences its turns.
     public var token: String?
     public var waiting: UInt64?
+    public var last_change: Change?
     /// Why it cannot run.
     public var obstacle: String?
     /// The best first, and those that do not qualify behind them, at most 64. One that has the actor keeps it for as long as

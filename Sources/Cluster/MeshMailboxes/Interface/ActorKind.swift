@@ -23,6 +23,8 @@ public struct ActorKind: Hashable, Sendable {
     /// The node's own code sends its messages and handles their loss, so it gets neither dead letters for unheard
     /// errors nor long replies under keys.
     public var isSystem = false
+    /// Its record has a `LastChange`.
+    public var keepsLastChange = false
     /// Nil for an actor without methods.
     public var methods: MethodSet?
 

@@ -56,6 +56,8 @@ public struct TurnOrder: Hashable, Sendable {
     public var limit: Duration
     /// The message's try, from which a handler derives idempotency keys. Nil for inline actors and ephemeral messages.
     public var messageTry: MessageTry?
+    /// The caller's span, once the host has put the turn's own context into the envelope. It is never encoded.
+    public var parentSpan: String?
     public var basis = Basis.committed
     /// A read-only method, which may change nothing except by a migration. It is ephemeral, but may be repeated.
     public var isRead = false

@@ -153,9 +153,10 @@ extension PartitionLead {
         if self.limits.planted(.answeredBeforeCommit) {
             self.callers.finish(envelope.message.id, outcome, into: &effects)
         }
+        let keepsOrigin = slot.kind.keepsLastChange && self.kinds.supportsCurrentFormats
         let turn = Turn(
             path: path, fence: .thisEntry, number: activation.turns, basis: .version(version), consumed: consumed,
-            changes: result.changes,
+            changes: keepsOrigin ? LastChange.adding(originOf: envelope, to: result.changes) : result.changes,
             outbox: letters.map { OutgoingLetter(to: self.placement.partition(of: $0.path), $0) },
             timers: result.timers, events: result.events)
         let work = LeadWork.turn(

@@ -29,7 +29,11 @@ public struct ActorRecord: Hashable, Sendable {
     }
 
     /// How many turns were applied.
-    public internal(set) var version: UInt64 = 0
+    public internal(set) var version: UInt64 = 0 {
+        // An actor whose life has ended must not keep the name of a caller.
+        didSet { if self.version == 0 { self.lastChange = nil } }
+    }
+    public internal(set) var lastChange: LastChange?
     public internal(set) var holder: Holder?
     /// By priority; those that were never used are not there.
     public private(set) var lanes: [MailboxLane] = []
@@ -142,20 +146,23 @@ public struct TurnWindow: Hashable, Sendable {
     }
 }
 
-// Version, [life], number of turns, timers, holder, lanes, trials, [ticks].
+// Version, [life], [last change], number of turns, timers, holder, lanes, trials, [ticks].
 extension ActorRecord {
     private static let formatVersion: UInt8 = 1
     /// Adds `Trial.errors`. It is written only if there are any.
     private static let formatVersionWithErrors: UInt8 = 2
     /// Is added to the version if a life follows.
     private static let lifeFlag: UInt8 = 0x80
+    /// Is added to the version if a last change follows.
+    private static let changeFlag: UInt8 = 0x20
 
     public func encoded() -> [UInt8] {
         var writer = WireWriter(capacity: 128)
         let hasErrors = self.trials.contains { $0.errors > 0 }
         let format = hasErrors ? Self.formatVersionWithErrors : Self.formatVersion
-        writer.write(self.life == nil ? format : format | Self.lifeFlag)
+        writer.write(format | (self.life == nil ? 0 : Self.lifeFlag) | (self.lastChange == nil ? 0 : Self.changeFlag))
         self.life?.write(to: &writer)
+        self.lastChange?.write(to: &writer)
         writer.write(self.version)
         writer.write(self.timerCount)
         writer.write((self.holder == nil ? 0 : 1) as UInt8)
@@ -177,10 +184,11 @@ extension ActorRecord {
     public init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes.raw)
         let first = try reader.read(UInt8.self)
-        let format = first & ~Self.lifeFlag
+        let format = first & ~(Self.lifeFlag | Self.changeFlag)
         let hasErrors = format == Self.formatVersionWithErrors
         guard hasErrors || format == Self.formatVersion else { throw WireError(.unsupportedVersion, at: 0) }
-        if first != format { self.life = try Life.read(from: &reader) }
+        if first & Self.lifeFlag != 0 { self.life = try Life.read(from: &reader) }
+        if first & Self.changeFlag != 0 { self.lastChange = try LastChange.read(from: &reader) }
         self.version = try reader.read()
         self.timerCount = try reader.read()
         self.holder = try reader.flag() ? try reader.holder() : nil

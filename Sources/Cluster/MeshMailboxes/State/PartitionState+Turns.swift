@@ -61,6 +61,7 @@ extension PartitionState {
             actor.token == token && actor.holder?.hasEnded == false || !self.rules.checksInvariants,
             "a turn of \(turn.path) commits with the stale fencing token \(token)")
         actor.version += 1
+        actor.lastChange = LastChange.following(actor.lastChange, turn.changes, at: entry.wallClock)
         actor.holder?.turns.insert(turn.number)
         actor.forgetGrants()
         self.totals.messageBytes -= bytesBefore - actor.byteCount
@@ -133,6 +134,7 @@ extension PartitionState {
             guard let value = change.value else { return self.buffer.delete(key) }
             return self.buffer.put(key, value)
         }
+        if LastChange.isOrigin(change) { return }
         let key = PartitionKeys.value(path, change.key)
         guard let value = change.value else { return self.buffer.delete(key) }
         self.buffer.put(key, StateValue(version: version, bytes: value).encoded())

@@ -16,6 +16,7 @@ struct ActorService: MeshService {
         case watch(path: String, known: UInt64?, showsCode: Bool?)
         case patch(path: String, StatePatch)
         case head(path: String)
+        case lastChange(path: String)
         case unblock(path: String, HeadMessage, isSkipping: Bool)
         case deadLetters(ids: [String])
     }
@@ -69,6 +70,7 @@ struct ActorService: MeshService {
                 try await node.snapshot(of: ActorPath(path), unless: known, showsCode: showsCode == true))
         case .patch(let path, let patch): return JSON.encode(try await node.patch(ActorPath(path), patch))
         case .head(let path): return JSON.encode(try await node.head(of: ActorPath(path)))
+        case .lastChange(let path): return JSON.encode(try await node.lastChange(of: ActorPath(path)))
         case .unblock(let path, let head, let isSkipping):
             try await node.unblock(ActorPath(path), at: head, isSkipping: isSkipping)
         case .deadLetters(let ids):

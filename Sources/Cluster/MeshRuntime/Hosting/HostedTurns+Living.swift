@@ -2,7 +2,7 @@ internal import Logging
 internal import MeshAPI
 internal import MeshCore
 internal import MeshMailboxes
-internal import Metrics
+internal import MeshPlacement
 internal import Synchronization
 
 // The life of a program: it is started, lent turns one at a time, and taken down.
@@ -41,7 +41,7 @@ extension HostedTurns {
                 self.step(.started, of: key)
                 await withDiscardingTaskGroup { group in
                     group.addTask { await self.watch(handler, key) }
-                    group.addTask { await self.serve(key, by: handler) }
+                    group.addTask { await self.serve(key, of: start.definition.name, by: handler) }
                     // Also in the middle of a turn: nobody wants its outcome any more.
                     await self.untilEnding(key)
                     group.cancelAll()
@@ -76,11 +76,14 @@ extension HostedTurns {
         }
     }
 
-    private func serve(_ key: Key, by handler: any ActorHandler) async {
+    private func serve(_ key: Key, of name: String, by handler: any ActorHandler) async {
         var state = ActorState()
         while case .run(let order, let given) = await self.nextCommand(for: key) {
             state = given ?? state
+            let start = self.clock().now
             let end = await self.turn(order, &state, by: handler)
+            let subject = TurnObserver.Subject(name: name, hasMethods: false)
+            self.observer.end(order, of: subject, as: end, after: self.clock().now - start)
             self.step(.finished(end, state), of: key)
         }
     }
@@ -88,7 +91,6 @@ extension HostedTurns {
     private func turn(
         _ order: TurnOrder, _ state: inout ActorState, by handler: any ActorHandler
     ) async -> Residences.TurnEnd {
-        let start = self.clock().now
         var changed = state
         var outcome: Result<TurnAnswer, TurnFailure>
         do throws(TurnFailure) {
@@ -97,17 +99,15 @@ extension HostedTurns {
         } catch { outcome = .failure(error) }
         // At the end of the node handlers are taken down: that is nobody's fault.
         if case .failure(.crashed) = outcome, Task.isCancelled { outcome = .failure(.interrupted) }
-        let end = self.end(of: order, outcome, &changed, after: self.clock().now - start)
+        let end = self.end(of: order, outcome, &changed)
         if case .report(.finished) = end { state = changed }
         return end
     }
 
     /// Takes the turn's changes out of the state.
     func end(
-        of order: TurnOrder, _ outcome: Result<TurnAnswer, TurnFailure>, _ changed: inout ActorState,
-        after time: Duration
+        of order: TurnOrder, _ outcome: Result<TurnAnswer, TurnFailure>, _ changed: inout ActorState
     ) -> Residences.TurnEnd {
-        self.metrics.turn.recordNanoseconds(time.nanoseconds)
         do throws(TurnFailure) {
             let answer = try outcome.get()
             let growth = changed.excess(at: order.path)

@@ -9,6 +9,7 @@ extension HostedTurns {
     private struct RunnerHost: TurnHost {
         let hosted: HostedTurns
         let key: Key
+        let subject: TurnObserver.Subject
 
         func started() { self.hosted.step(.started, of: self.key) }
 
@@ -16,7 +17,8 @@ extension HostedTurns {
             _ order: TurnOrder, _ outcome: Result<TurnAnswer, TurnFailure>, state: inout ActorState,
             after time: Duration
         ) {
-            let end = self.hosted.end(of: order, outcome, &state, after: time)
+            let end = self.hosted.end(of: order, outcome, &state)
+            self.hosted.observer.end(order, of: self.subject, as: end, after: time)
             // The runner has the only copy of the state, so that a turn changes it in place.
             self.hosted.step(.finished(end, ActorState()), of: self.key)
         }
@@ -29,7 +31,9 @@ extension HostedTurns {
     }
 
     func start(_ key: Key, _ definition: ActorDefinition, by runners: any TurnRunners) throws(HandlerStartError) {
-        let runner = try runners.runner(for: key.path, definition: definition, host: RunnerHost(hosted: self, key: key))
+        let subject = TurnObserver.Subject(name: definition.name, hasMethods: self.kinds.methods(at: key.path) != nil)
+        let host = RunnerHost(hosted: self, key: key, subject: subject)
+        let runner = try runners.runner(for: key.path, definition: definition, host: host)
         let isWanted = self.state.withLock { state in
             if state.ending.contains(key) { return false }
             state.runners[key] = runner

@@ -42,7 +42,7 @@ final class HostedTurns: Sendable {
     let kinds: RegisteredKinds
     let handlers: any ActorHandlers
     let configuration: RuntimeConfiguration
-    let metrics: RuntimeMetrics
+    let observer = TurnObserver()
     let logger: Logger
     let clock: @Sendable () -> Moment
     /// To the leader of a group, on whichever node.
@@ -52,14 +52,13 @@ final class HostedTurns: Sendable {
 
     init(
         host: Host, kinds: RegisteredKinds, handlers: any ActorHandlers, configuration: RuntimeConfiguration,
-        metrics: RuntimeMetrics, logger: Logger, clock: @escaping @Sendable () -> Moment,
+        logger: Logger, clock: @escaping @Sendable () -> Moment,
         tell: @escaping @Sendable (HostFrame, GroupID, NodeID) -> Void
     ) {
         self.state = Mutex(State(residences: Residences(host: host, configuration: configuration)))
         self.kinds = kinds
         self.handlers = handlers
         self.configuration = configuration
-        self.metrics = metrics
         self.logger = logger
         self.clock = clock
         self.tell = tell
@@ -104,8 +103,8 @@ final class HostedTurns: Sendable {
             switch effect {
             case .start(let key): .start(key)
             case .turn(let key, let order, let values):
-                Self.command(.run(order, order.state == nil ? nil : values), key, &state)
-            case .turnAhead(let key, let order): Self.command(.run(order, nil), key, &state)
+                Self.command(.run(self.observer.begin(order), order.state == nil ? nil : values), key, &state)
+            case .turnAhead(let key, let order): Self.command(.run(self.observer.begin(order), nil), key, &state)
             case .end(let key): Self.command(.end, key, &state)
             case .tell(let frame, let group, let lead): .tell(frame, group, to: lead)
             }

@@ -46,6 +46,7 @@ struct RegisteredKinds: ActorKinds {
                 }
             kind.methods = self.methods(of: definition)
             kind.mailboxLimit = definition.mailboxLimit
+            kind.keepsLastChange = true
             kind.retry = definition.retry ?? .standard
             kind.revision = Self.revision(of: applied)
             return kind

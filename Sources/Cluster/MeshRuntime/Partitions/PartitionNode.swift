@@ -104,7 +104,7 @@ public final class PartitionNode: Sendable {
         self.logger = logger
         let hosted = HostedTurns(
             host: Host(node: configuration.local, boot: configuration.boot), kinds: kinds, handlers: handlers,
-            configuration: runtime, metrics: metrics, logger: logger, clock: configuration.clock
+            configuration: runtime, logger: logger, clock: configuration.clock
         ) { frame, group, node in
             surroundings.hosting?.send(frame, of: group, to: node)
         }

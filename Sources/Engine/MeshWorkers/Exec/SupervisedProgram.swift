@@ -110,7 +110,7 @@ public final class SupervisedProgram: Sendable {
                 if count <= Self.loggedMax.lines {
                     // The log's own redactor does not know the secrets of a definition that has just been applied.
                     let text = Secrets.redactor.redact(line.text)
-                    logger.log(level: line.level, "\(text)", metadata: line.run.map { ["run": "\($0)"] })
+                    logger.log(level: line.level, "\(text)", metadata: line.metadata)
                 } else if count == Self.loggedMax.lines + 1 {
                     logger.warning("it writes too much, so lines are dropped for up to \(Self.loggedMax.seconds) s")
                 }

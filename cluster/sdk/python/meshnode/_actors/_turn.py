@@ -31,6 +31,8 @@ class Turn:
     """Its instance of a typed state."""
     values: Mapping[str, Any] = MappingProxyType({})
     """What it has taken from `ctx.state`, by key."""
+    message: Mapping[str, Any] = MappingProxyType({})
+    """The `message` of its frame, for the lines that it logs."""
     reply: Any = None
     reply_note: Note | None = None
 

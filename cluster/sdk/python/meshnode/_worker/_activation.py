@@ -161,6 +161,7 @@ class Activation:
         if not is_ahead or not (self._has_faulted or self._connection.is_draining):
             self._has_faulted, self._is_in_turn = False, True
             token = current_turn.set(turn := Turn())
+            turn.message = frame["message"]
             try:
                 with _tracing.continuing(frame["message"].get("traceparent")):
                     await self._turn(frame, turn)

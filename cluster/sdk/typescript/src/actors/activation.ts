@@ -42,7 +42,7 @@ const QUEUED_MAX = 64;
 /** For so long, queued turns follow each other at once, and their answers share a write to the socket. */
 const BURST_MS = 2;
 
-const running = new AsyncLocalStorage<Turn>();
+export const running = new AsyncLocalStorage<Turn>();
 currentTurn.find = () => {
   const turn = running.getStore();
   return turn?.hasReturned ? undefined : turn;
@@ -142,7 +142,7 @@ export class Activation {
       fields = await running.run(turn, () => this.#handle(turn));
     } catch (error) {
       this.#hasFaulted = !(error instanceof Refusal);
-      if (this.#hasFaulted && !this.#isStopped) this.#log(error);
+      if (this.#hasFaulted && !this.#isStopped) running.run(turn, () => this.#log(error));
       fields = { answer: { id: message.id, error: described(error) } };
     }
     [turn.hasReturned, this.#controller] = [true, undefined];

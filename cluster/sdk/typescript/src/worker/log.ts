@@ -1,6 +1,7 @@
-// Logging in a worker that a node has started. Each line begins with `<LEVEL RUN>`, which the node takes off.
+// Logging in a worker that a node has started. Each line begins with its level and its run or turn, for the node.
 
 import { format } from "node:util";
+import { turnMark } from "../actors/turn-mark.ts";
 import { place } from "./scope.ts";
 
 const LEVELS = { debug: "debug", log: "info", info: "info", warn: "warning", error: "error" } as const;
@@ -13,8 +14,8 @@ export function markConsole(): void {
   for (const method of Object.keys(LEVELS) as (keyof typeof LEVELS)[]) {
     const write = console[method].bind(console);
     console[method] = (...values: unknown[]) => {
-      const run = place.getStore()?.scope.execution.frame.run;
-      const mark = `<${LEVELS[method]}${run ? ` ${run}` : ""}> `;
+      const origin = turnMark() ?? place.getStore()?.scope.execution.frame.run;
+      const mark = `<${LEVELS[method]}${origin ? ` ${origin}` : ""}> `;
       write(mark + format(...values).replaceAll("\n", `\n${mark}`));
     };
   }
