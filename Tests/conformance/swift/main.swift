@@ -59,6 +59,9 @@ if environment["SHOP"] != nil {
             actors: [Order(), Vault()], virtualActors: [Echo()]))
 }
 
+if environment["DESK"] != nil { workers.append(MeshWorker(agents: [survey], actors: [Desk()])) }
+if environment["PROBES"] != nil { workers.append(MeshWorker(actors: [Probe()])) }
+
 if ProcessInfo.processInfo.arguments.contains("--check") {
     var status: Int32 = 0
     for worker in workers {

@@ -241,3 +241,73 @@ class SwiftActors(AgentCase):
         self.assertIn(b"nested", response.body)
         self.assertEqual(self.request("POST", "/v1/call/echoes/2", 0), 2)
         self.assertNotIn("trying again", self.worker.text())
+
+
+@unittest.skipUnless(SWIFT_WORKER, "the Swift worker has a step of its own: scripts/test conformance")
+class SwiftTables(AgentCase):
+    """The node starts this worker, so its lines are in the node's log."""
+
+    serves_tcp = True
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        super().setUpClass()
+        spec = {"command": [os.path.abspath(SWIFT_WORKER)], "env": {"DESK": "1"}}
+        document = {"apiVersion": "meshnode/v1", "kind": "Worker", "metadata": {"name": "swift"}, "spec": spec}
+        applied = cls.node.command("apply", "-f", "-", input=json.dumps(document))
+        assert applied.returncode == 0, applied.stderr
+        wait_until("it is served", lambda: b'"desk"' in cls.node.request("GET", "/v1/actor-types").body)
+
+    def call(self, customer: str, method: str, status: int = 200, **arguments: Any) -> Any:
+        return self.request("POST", f"/v1/call/desks/acme/{customer}?method={method}", arguments, status=status)
+
+    def test_a_turn_reads_committed_rows_and_its_own(self) -> None:
+        for text in "a", "b", "spam", "c":
+            self.call("rows", "post", 422 if text == "spam" else 200, text=text)
+        self.assertEqual(self.call("rows", "page", limit=2), ["3:c", "2:b"])
+        self.assertEqual(self.call("rows", "page", before=2), ["1:a"])
+        self.assertEqual(self.call("rows", "rework"), ["b", "c", "new", "-5", "2", "3"])
+        self.assertEqual(self.call("rows", "page"), ["3:c", "2:b", "-5:new"])
+
+    def test_a_list_continues_past_one_frame(self) -> None:
+        for _ in range(5):
+            self.call("large", "post", text="x", copies=600_000)
+        self.assertEqual([each[0] for each in self.call("large", "page")], list("54321"))
+        self.assertEqual([each[0] for each in self.call("large", "page", limit=4)], list("5432"))
+
+    def test_keys_of_two_parts(self) -> None:
+        self.assertEqual(self.call("tags", "tag", names=["b", "ab", "a", "a"]), [[2, 3, 1], [2, 3], [1, 0]])
+        self.assertEqual(self.call("tags", "tag", 422, names=["x" * 505])["error"]["code"], "invalid_input")
+
+    def test_a_read_only_method_may_emit_only_what_is_not_kept(self) -> None:
+        self.call("typist", "typing", keep=False)
+        self.assertEqual(self.call("typist", "typing", 422, keep=True)["error"]["code"], "read_only")
+
+    def test_timers_are_listed_with_the_turns_changes(self) -> None:
+        self.assertEqual(self.call("timers", "remind", name="a"), ["a Asia/Tokyo false"])
+        self.assertEqual(self.call("timers", "remind", name="b"), ["a Asia/Tokyo true", "b Asia/Tokyo false"])
+        self.assertEqual(self.call("timers", "remind", name="b", cancel="a"), ["b Asia/Tokyo false"])
+
+    def test_a_destroyed_actor_begins_anew(self) -> None:
+        for text in "a", "b":
+            self.call("ended", "post", text=text)
+        self.assertEqual(self.call("ended", "close"), 2)
+        self.assertNotIn("last_change", self.get("/v1/explain/desks/acme/ended"))
+        self.assertEqual(self.call("ended", "post", text="c"), 1)
+        self.assertEqual(self.call("ended", "page"), ["1:c"])
+
+    def test_a_line_names_its_turn_and_a_large_field_is_reported_once(self) -> None:
+        for size in 300_000, 300_001:
+            self.call("logs", "draft", bytes=size)
+        self.call("logs", "post", text="a")
+        line = wait_until("it is logged", lambda: self.node.command("logs", "--actor", "/desks/acme/logs").stdout)
+        self.assertRegex(line, r"message_id=\w{32} method=post .*a post has arrived")
+        self.assertEqual(self.node.command("logs").stdout.count("the field 'draft'"), 1)
+
+    def test_a_client_lists_listens_and_makes_a_token(self) -> None:
+        *seen, token = self.ask("survey", "zeta")["output"]
+        self.assertEqual(seen, ["false", "two", "gap", "reloaded", "* 11", "/desks/zeta/%2A", "ann 1", "true"])
+        bearer = {"Authorization": f"Bearer {token}"}
+        self.request("POST", "/v1/call/desks/zeta/%2A?method=post", {"text": "a"}, bearer)
+        self.request("POST", "/v1/call/desks/zeta/%2A?method=close", {}, bearer, status=403)
+        self.request("POST", "/v1/call/desks/zeta/ann?method=post", {"text": "a"}, bearer, status=403)

@@ -38,6 +38,8 @@ public protocol ActorMethod<Actor>: ActorCall where Actor: TypedActor {
     static var inputSchema: JSONValue? { get }
     /// Whether it changes and sends nothing, so that a call needs no write to the log. A change is the refusal `read_only`.
     static var isReadOnly: Bool { get }
+    /// Whether a browser's token may call it. All other methods are closed to tokens.
+    static var isForBrowsers: Bool { get }
 
     /// Executes one turn.
     func run(_ context: inout TypedActorContext<Actor>) async throws -> Reply
@@ -61,9 +63,7 @@ extension ActorCall {
 
     static func checkedName() throws(ActorError) -> String {
         let name = self.name
-        guard 1...64 ~= name.utf8.count, name.first?.isNumber == false,
-            name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "_") })
-        else {
+        guard isMethodName(name) else {
             throw ActorError(
                 .invalidArgument, path: Actor.path,
                 "the name of \(Self.self) must have 1 to 64 letters, digits and '_', and not begin with a digit")
@@ -85,6 +85,11 @@ extension ActorCall {
     func body() throws -> ExactJSON { ["$method": .string(try Self.checkedName()), "args": try self.arguments()] }
 }
 
+func isMethodName(_ name: String) -> Bool {
+    1...64 ~= name.utf8.count && name.first?.isNumber == false
+        && name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "_") }
+}
+
 extension ActorMethod {
     /// An empty text.
     public static var description: String { "" }
@@ -92,6 +97,8 @@ extension ActorMethod {
     public static var inputSchema: JSONValue? { nil }
     /// False.
     public static var isReadOnly: Bool { false }
+    /// False.
+    public static var isForBrowsers: Bool { false }
 }
 
 extension ActorCommand {

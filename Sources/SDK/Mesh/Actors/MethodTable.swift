@@ -9,7 +9,11 @@ struct MethodTable<Actor: TypedActor>: Sendable {
 
     init() throws(ActorError) {
         for method in Actor.methods { self.listed.append(try self.add(method)) }
-        for method in Actor.privateMethods { _ = try self.add(method) }
+        for method in Actor.privateMethods {
+            let name = try self.add(method)
+            guard self.all[name]?.isForBrowsers == true else { continue }
+            throw ActorError(.invalidArgument, path: Actor.path, "no browser can call the private method '\(name)'")
+        }
         guard !self.listed.isEmpty else {
             throw ActorError(.invalidArgument, path: Actor.path, "\(Actor.self) needs at least one of `methods`")
         }
@@ -65,6 +69,7 @@ extension ActorMethod {
         contract["input_schema"] = self.inputSchema?.exact ?? DerivedSchema.ofArguments(Self.self)
         contract["output_schema"] = DerivedSchema.of(Reply.self)
         contract["readonly"] = self.isReadOnly ? true : nil
+        contract["browser"] = self.isForBrowsers ? true : nil
         return .object(contract)
     }
 

@@ -109,10 +109,7 @@ struct StoredState<Actor: TypedActor> {
         let keys = stored.filter { !reservedKeys.contains($0.key) }
         let given = keys.dictionary.mapValues(JSONValue.init)
         var result = given
-        do { try actor.migrate(&result, from: version) } catch let refusal as ActorRefusal {
-            // The message is not to blame.
-            throw AgentError(refusal.code, refusal.message, hint: refusal.hint)
-        }
+        try migrating { try actor.migrate(&result, from: version) }
         // What the migration has left alone keeps its digits and its order.
         let changed = result.filter { !$1.exact.isIdentical(to: given[$0]?.exact) }.mapValues(\.exact)
         let digits = Dictionary(grouping: ExactJSON.object(keys).numerals) { $0.double }
@@ -121,7 +118,23 @@ struct StoredState<Actor: TypedActor> {
     }
 }
 
+/// Turns a refusal into a fault, since the message is not to blame.
+private func migrating(_ migration: () throws -> Void) throws {
+    do { try migration() } catch let refusal as ActorRefusal {
+        throw AgentError(refusal.code, refusal.message, hint: refusal.hint)
+    }
+}
+
 extension ExactJSON {
+    /// The value of a row after its migration.
+    func migrated(by migrate: (inout JSONValue) throws -> Void) throws -> ExactJSON {
+        let given = JSONValue(self)
+        var result = given
+        try migrating { try migrate(&result) }
+        if result.exact.isIdentical(to: given.exact) { return self }
+        return try result.exact.restoring(Dictionary(grouping: self.numerals) { $0.double })
+    }
+
     /// The numbers that a `JSONValue` holds as a `Double`.
     fileprivate var numerals: [JSONNumber] {
         if case .numeral(let number) = self, self.integer == nil { return [number] }

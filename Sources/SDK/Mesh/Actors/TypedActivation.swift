@@ -1,3 +1,4 @@
+internal import Logging
 internal import MeshAPI
 internal import MeshActors
 internal import MeshRuns
@@ -11,6 +12,7 @@ struct TypedTurn: Decodable {
         var body: ExactJSON?
         var callback: ExactJSON?
         var ref: String?
+        var caller: ExactJSON?
     }
 
     /// What the turn has done, apart from changing its state's fields.
@@ -18,13 +20,19 @@ struct TypedTurn: Decodable {
         var sends: [ExactJSON] = []
         var starts: [ExactJSON] = []
         var timers: [TimerName: ExactJSON] = [:]
+        var events: [ExactJSON] = []
+        var rows: [ExactJSON] = []
         var deletesState = false
+        var destroys = false
 
-        /// One of the effects in words, if there is any.
+        /// One of the effects that a read-only method must not have, in words.
         var summary: String? {
             if !self.sends.isEmpty { return "sent a message" }
             if !self.starts.isEmpty { return "started a run" }
             if !self.timers.isEmpty { return "set or canceled a timer" }
+            if !self.rows.isEmpty { return "written a row" }
+            if self.events.contains(where: { $0["keep"] == nil }) { return "emitted an event that is kept" }
+            if self.destroys { return "destroyed the actor" }
             return self.deletesState ? "deleted the state" : nil
         }
     }
@@ -56,6 +64,7 @@ struct TypedActivation<Actor: TypedActor>: Activation {
         var keys: JSONObject?
         var decoded: Actor.State?
         var isRead = false
+        var destroys = false
     }
 
     let actor: Actor
@@ -63,15 +72,19 @@ struct TypedActivation<Actor: TypedActor>: Activation {
     let path: String
     let keys: [String]
     let newerVersions: NewerVersions
+    let link: ActivationLink
+    let largeFields: LargeFields
     var stored = JSONObject()
     /// What `stored` decodes to, if the last turn has checked that. No turn has had this value yet.
     var decoded: Actor.State?
     var hasFaulted = false
+    var hasEnded = false
 
     mutating func answer(turn frame: [UInt8]) async throws -> [UInt8] {
         let turn = try JSON.decode(TypedTurn.self, from: frame)
         if let state = turn.state?.object { (self.stored, self.decoded) = (state, nil) }
         self.hasFaulted = false
+        defer { self.link.endTurn() }
         do {
             let outcome = try await TypedTurn.$isExecuting.withValue(true) {
                 try await self.execute(turn.message, runSeed: turn.runSeed ?? turn.message.id)
@@ -84,11 +97,18 @@ struct TypedActivation<Actor: TypedActor>: Activation {
                     .tooLarge, "the turn's answer has \(bytes.count) bytes",
                     hint: "reply less, or change less in one turn")
             }
-            (self.stored, self.decoded) = (outcome.keys ?? self.stored, outcome.decoded)
+            if bytes.count > LargeFields.bytesMax, let changed = frame["set"]?.object {
+                self.largeFields.check(changed, at: self.path, logger: self.link.logger)
+            }
+            (self.stored, self.decoded) = (outcome.destroys ? [:] : outcome.keys ?? self.stored, outcome.decoded)
+            // The turns that were sent ahead belong to the next life.
+            self.hasFaulted = outcome.destroys
             return bytes
         } catch {
             self.decoded = nil
             self.hasFaulted = !(error is ActorRefusal)
+            // Only a new activation learns that the mesh has been upgraded.
+            self.hasEnded = error as? AgentError == ActivationLink.upgradeIsOpen
             return TurnError(error).frame(activation: turn.id, message: turn.message.id)
         }
     }
@@ -119,9 +139,12 @@ struct TypedActivation<Actor: TypedActor>: Activation {
         }
         let state = try StoredState(
             self.stored, decoded: self.decoded, of: self.actor, newerVersions: self.newerVersions.all)
+        let rows = TurnRows(
+            path: self.path, message: message.id, version: Actor.version, newerVersions: self.newerVersions,
+            link: self.link)
         var context = Actor.Context(
             actor: self.actor, path: self.path, keys: self.keys, state: state.value, initial: state.initial,
-            table: self.table, message: message, runSeed: runSeed)
+            table: self.table, message: message, runSeed: runSeed, rows: rows)
         defer { context.lifetime.end() }
         if let call {
             let failure = context.error
@@ -134,19 +157,24 @@ struct TypedActivation<Actor: TypedActor>: Activation {
         } else {
             answer["reply"] = try await self.actor.receive(JSONValue(body), context: &context).exact
         }
-        let effects = context.effects
+        var effects = context.effects
+        effects.rows = rows.writes
+        if !effects.events.isEmpty { answer["emit"] = .array(effects.events) }
         if let method = call.map({ type(of: $0) }), method.isReadOnly {
             if let deed = effects.summary ?? (state.differs(from: context.state) ? "changed the state" : nil) {
                 throw ActorRefusal(
                     "read_only", "\(method.name) of \(self.path) is read-only, but has \(deed)",
                     hint: "remove isReadOnly, or move the change to another method")
             }
+            if !effects.events.isEmpty { try self.link.requireLives() }
             return Outcome(answer: answer, keys: state.loadedKeys, isRead: true)
         }
+        if effects.destroys || !effects.events.isEmpty { try self.link.requireLives() }
+        if effects.destroys { (effects.timers, effects.rows, answer["destroy"]) = ([:], [], true) }
         let timers = effects.timers.sorted { $0.key < $1.key }.map(\.value)
-        for (name, list) in ["send": effects.sends, "start": effects.starts, "timers": timers] where !list.isEmpty {
-            answer[name] = .array(list)
-        }
+        let lists = ["send": effects.sends, "start": effects.starts, "timers": timers, "rows": effects.rows]
+        for (name, list) in lists where !list.isEmpty { answer[name] = .array(list) }
+        if effects.destroys { return Outcome(answer: answer, destroys: true) }
         let (keys, decoded) = try state.keys(after: context.state, isDeleted: effects.deletesState)
         return Outcome(answer: answer, keys: keys, decoded: decoded)
     }

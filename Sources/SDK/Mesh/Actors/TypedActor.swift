@@ -63,6 +63,12 @@ public protocol TypedActor: ActorInterface, Sendable {
     static var isWatchable: Bool { get }
     /// How many messages may wait for one path.
     static var mailboxLimit: Int { get }
+    /// Its tables, each an ``ActorTable``.
+    static var tables: [any AnyActorTable] { get }
+    /// The end user of a path, from its placeholders, such as `{tenant}/{customer}`. Erasing that user erases the actor.
+    static var user: String { get }
+    /// How many of its newest events are kept for listeners that resume, from 1 to 100,000.
+    static var keptEvents: Int { get }
 
     /// Converts the keys that an older version has stored. The result commits with the first turn on this version.
     @discardableResult
@@ -91,6 +97,12 @@ extension TypedActor {
     public static var isWatchable: Bool { false }
     /// 10,000 messages.
     public static var mailboxLimit: Int { 10_000 }
+    /// None.
+    public static var tables: [any AnyActorTable] { [] }
+    /// No user.
+    public static var user: String { "" }
+    /// 1,000 events.
+    public static var keptEvents: Int { ServedActor.keptEventsDefault }
 
     /// Changes nothing.
     @discardableResult

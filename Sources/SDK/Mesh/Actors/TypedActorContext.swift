@@ -19,12 +19,14 @@ public struct TypedActorContext<Actor: TypedActor>: Sendable {
 
     /// The fields of the initial state, as this turn has drawn them.
     let initial: JSONObject
-    let lifetime = TurnLifetime()
     let table: MethodTable<Actor>
     let message: TypedTurn.Message
     /// The ids of its runs derive from it.
     let runSeed: String
+    let rows: TurnRows
     var effects = TypedTurn.Effects()
+
+    var lifetime: TurnLifetime { self.rows.lifetime }
 
     /// The value of the pattern's last placeholder, such as `ann`. It is empty if there is none.
     public var key: String { self.keys.last ?? "" }
@@ -93,9 +95,12 @@ public struct TypedActorContext<Actor: TypedActor>: Sendable {
     }
 
     /// Starts a run if the turn commits, and returns its id. The callbacks get its output or its error.
+    ///
+    /// Without `user`, the run has the actor's user, or else that of the caller's token.
     @discardableResult
     public mutating func start<Root: Agent>(
-        _ agent: Root, _ input: Root.Input, session: String? = nil, onReply: (any ActorCall<Actor>)? = nil,
+        _ agent: Root, _ input: Root.Input, session: String? = nil, user: String? = nil,
+        onReply: (any ActorCall<Actor>)? = nil,
         onError: (any ActorCall<Actor>)? = nil
     ) throws -> String {
         try self.lifetime.check(at: self.path)
@@ -105,6 +110,7 @@ public struct TypedActorContext<Actor: TypedActor>: Sendable {
         start["agent"] = .string(agent.name)
         start["input"] = try ExactJSON(input, as: "the input of \(agent.name)")
         start["session"] = session.map(ExactJSON.string)
+        start["user"] = user.map(ExactJSON.string)
         let origin = ["actor-run", self.path, self.runSeed, "\(self.effects.starts.count)"]
         self.effects.starts.append(.object(start))
         return SHA256.digest(of: origin.map { Array($0.utf8) })
@@ -137,11 +143,16 @@ public struct TypedActorContext<Actor: TypedActor>: Sendable {
         try self.set(name, ["at_ms": .integer(time), "body": try self.body(ofOwn: call)], replace: replace)
     }
 
-    /// Sets a timer that calls a method of this actor by a cron expression, in UTC. An invalid one fails the turn.
+    /// Sets a timer that calls a method of this actor by a cron expression. An invalid one fails the turn.
+    ///
+    /// `timeZone` is a name such as `Europe/Berlin`, and UTC without one.
     public mutating func setTimer(
-        _ name: String, _ call: any ActorCall<Actor>, cron expression: String, replace: Bool = true
+        _ name: String, _ call: any ActorCall<Actor>, cron expression: String, timeZone: String? = nil,
+        replace: Bool = true
     ) throws {
-        try self.set(name, ["cron": .string(expression), "body": try self.body(ofOwn: call)], replace: replace)
+        var timer: Frame = ["cron": .string(expression), "body": try self.body(ofOwn: call)]
+        timer["timezone"] = timeZone.map(ExactJSON.string)
+        try self.set(name, timer, replace: replace)
     }
 
     /// Cancels a timer, if there is one of this name.
@@ -189,5 +200,5 @@ public struct TypedActorContext<Actor: TypedActor>: Sendable {
         do { return try check() } catch { throw ActorRefusal(AgentError.Code.invalidInput.rawValue, "\(error)") }
     }
 
-    private func mistake(_ message: String) -> ActorError { ActorError(.invalidArgument, path: self.path, message) }
+    func mistake(_ message: String) -> ActorError { ActorError(.invalidArgument, path: self.path, message) }
 }

@@ -16,7 +16,7 @@ extension NodeClient {
 public struct TypedActorRef<Actor: ActorInterface>: Sendable {
     /// The path, such as `/accounts/ann`.
     public let path: String
-    fileprivate let client: NodeClient
+    let client: NodeClient
 
     /// Calls a method, and returns its reply. A repeat with the same `key` gets the outcome of the first call.
     ///
@@ -29,6 +29,18 @@ public struct TypedActorRef<Actor: ActorInterface>: Sendable {
         let reply = try await self.client.send(
             self.request("call", call), toActor: self.path, key: key, timeout: timeout)
         return try convert(reply, code: .invalidOutput, as: "the reply of \(self.path)")
+    }
+
+    /// Like ``ask(_:timeout:key:)``, with the position at the end of the call's turn. The events after it are newer than
+    /// the reply. The position is nil while the mesh has a node of 0.7.0.
+    public func ask<Call: ActorCall<Actor>>(
+        withPosition call: Call, timeout: Duration = .seconds(30), key: String? = nil
+    ) async throws -> (value: Call.Reply, position: String?) {
+        let answer = try await self.client.send(
+            self.request("call", call), toActor: self.path, key: key, timeout: timeout, withPosition: true)
+        let value: Call.Reply = try convert(
+            answer["value"] ?? .null, code: .invalidOutput, as: "the reply of \(self.path)")
+        return (value, answer["position"]?.string)
     }
 
     /// Sends a call, and returns once it is durable. A repeat with the same `key` sends no second one.

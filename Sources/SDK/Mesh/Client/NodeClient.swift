@@ -168,7 +168,7 @@ public final class NodeClient: Sendable {
         }
     }
 
-    private func exchange(_ request: NodeAPI.Request, isRepeatable: Bool) async throws -> ExactJSON {
+    func exchange(_ request: NodeAPI.Request, isRepeatable: Bool) async throws -> ExactJSON {
         try await self.retrying(isRepeatable: isRepeatable) { node in
             let body = try await node.send(request, timeout: NodeAPI.silenceDefault).body
             if body.isEmpty, request.method == "DELETE" { return .null }

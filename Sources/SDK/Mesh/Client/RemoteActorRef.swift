@@ -2,6 +2,7 @@ internal import MeshAPI
 public import MeshActors
 internal import MeshClient
 internal import MeshRuns
+internal import NIOHTTP1
 
 extension NodeClient {
     /// The virtual actor of `type` on the mesh, with one key for each placeholder of its path.
@@ -11,18 +12,23 @@ extension NodeClient {
         RemoteActorRef(path: try type.path(for: keys), client: self)
     }
 
-    func send(_ request: NodeAPI.Request, toActor path: String, key: String?, timeout: Duration?) async throws
-        -> ExactJSON
-    {
+    /// With `withPosition`, it returns an object with the reply as `value`, and the `position`.
+    func send(
+        _ request: NodeAPI.Request, toActor path: String, key: String?, timeout: Duration?, withPosition: Bool = false
+    ) async throws -> ExactJSON {
         try TypedTurn.forbid("send to \(path)", instead: "context.send")
-        let name = timeout == nil ? "tell" : "ask"
+        let name = timeout == nil ? "tell" : withPosition ? "ask_position" : "ask"
         return try await ClientCalls.once(name, path: request.path, body: request.body) {
             () async throws -> ExactJSON in
             let answer = try await self.sendOnce(request, key: key, timeout: timeout)
             guard let json = try? JSON.decode(ExactJSON.self, from: answer.body) else {
                 throw AgentError(.invalidResponse, "the response of \(path) is not JSON")
             }
-            return json
+            guard withPosition else { return json }
+            return [
+                "value": json,
+                "position": answer.headers.first(name: "Meshnode-Position").map(ExactJSON.string) ?? .null,
+            ]
         }
     }
 }

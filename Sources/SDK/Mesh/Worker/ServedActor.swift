@@ -1,3 +1,4 @@
+internal import Logging
 internal import MeshAPI
 internal import MeshActors
 
@@ -5,6 +6,8 @@ internal import MeshActors
 protocol Activation: Sendable {
     /// Whether the last answer was a fault, after which the turns that were sent ahead of it must not run.
     var hasFaulted: Bool { get }
+    /// Whether it takes no further turn.
+    var hasEnded: Bool { get }
 
     /// Executes a `turn` frame, and returns the `answer` frame. It throws only if it cannot read the frame.
     mutating func answer(turn frame: [UInt8]) async throws -> [UInt8]
@@ -14,16 +17,31 @@ protocol Activation: Sendable {
 struct ServedActor: Sendable {
     /// In `hello` and `welcome`: methods, turn policies, callbacks, and the links between actors and runs.
     static let feature = "actor_methods"
+    /// In `welcome`: tables, users, events and methods for browsers.
+    static let tablesFeature = "actor_tables"
+    static let keptEventsDefault = 1_000
 
     let name: String
     /// Its element of `actors` in `hello`.
     let contract: Frame
-    let activate: @Sendable (_ path: String, _ newerVersions: NewerVersions) throws -> any Activation
+    private let makeActivation: @Sendable (_ path: String, NewerVersions, ActivationLink) throws -> any Activation
+
+    /// Whether it declares something that a node without `tablesFeature` would ignore.
+    var needsTables: Bool {
+        ["tables", "user", "kept_events"].contains { self.contract[$0] != nil }
+            || self.contract["methods"]?.array?.contains { $0["browser"] != nil } == true
+    }
+
+    func activate(_ path: String, _ newerVersions: NewerVersions, link: ActivationLink = ActivationLink()) throws
+        -> any Activation
+    {
+        try self.makeActivation(path, newerVersions, link)
+    }
 
     init(virtual actor: AnyVirtualActor) throws {
         self.name = actor.name
         self.contract = try Self.contract(actor.name, actor.path, actor.mailboxLimit, actor.turnPolicy)
-        self.activate = { path, _ in VirtualWorkerActivation(activation: try actor.activate(path: path)) }
+        self.makeActivation = { path, _, _ in VirtualWorkerActivation(activation: try actor.activate(path: path)) }
     }
 
     init<Actor: TypedActor>(typed actor: Actor) throws {
@@ -43,13 +61,19 @@ struct ServedActor: Sendable {
         contract["description"] = Actor.description.isEmpty ? nil : .string(Actor.description)
         contract["version"] = Actor.version.isEmpty ? nil : .string(Actor.version)
         contract["watchable"] = .bool(Actor.isWatchable)
+        contract["tables"] = Actor.tables.isEmpty ? nil : .array(Actor.tables.map(\.contract))
+        contract["user"] = Actor.user.isEmpty ? nil : .string(Actor.user)
+        contract["kept_events"] = Actor.keptEvents == Self.keptEventsDefault ? nil : .integer(Actor.keptEvents)
         self.name = Actor.name
         self.contract = contract
-        self.activate = { path, newerVersions in
+        let largeFields = LargeFields()
+        self.makeActivation = { path, newerVersions, link in
             guard let keys = pattern.keys(of: path) else {
                 throw ActorError(.notFound, path: path, "the path does not match \(Actor.path)")
             }
-            return TypedActivation(actor: actor, table: table, path: path, keys: keys, newerVersions: newerVersions)
+            return TypedActivation(
+                actor: actor, table: table, path: path, keys: keys, newerVersions: newerVersions, link: link,
+                largeFields: largeFields)
         }
     }
 

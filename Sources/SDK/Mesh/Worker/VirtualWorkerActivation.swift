@@ -9,6 +9,7 @@ struct VirtualWorkerActivation: Activation {
 
     /// An actor without methods gets no turn ahead.
     var hasFaulted: Bool { false }
+    var hasEnded: Bool { false }
 
     mutating func answer(turn frame: [UInt8]) async throws -> [UInt8] {
         if let keys = (try? JSON.decode(Turn.self, from: frame))?.state {

@@ -14,6 +14,7 @@ final class WorkerActivation: Work {
     private let frame: Frame
     private let writer: any FrameSink
     private let setup: WorkerSetup
+    private let link: ActivationLink
     private let turns = Inbox<[UInt8]>()
     private let isStopped = Atomic(false)
     private let isDraining = Atomic(false)
@@ -22,6 +23,7 @@ final class WorkerActivation: Work {
         self.frame = frame
         self.writer = writer
         self.setup = setup
+        self.link = ActivationLink(frame, writer: writer, logger: setup.logger)
     }
 
     private var id: ExactJSON { self.frame["id"] ?? .null }
@@ -54,7 +56,7 @@ final class WorkerActivation: Work {
         guard let actor = self.setup.actors[self.frame["actor"]?.string ?? ""] else {
             throw AgentError(.notFound, "this worker has no actor for \(self.path)")
         }
-        var activation = try actor.activate(self.path, NewerVersions(self.frame))
+        var activation = try actor.activate(self.path, NewerVersions(self.frame), link: self.link)
         var turns = Inbox.Reader(self.turns)
         while let turn = try await turns.next(), !self.isStopped.load(ordering: .relaxed) {
             if activation.hasFaulted, Self.isAhead(turn) { continue }
@@ -63,7 +65,9 @@ final class WorkerActivation: Work {
             let answer: [UInt8]
             do {
                 answer = try await DerivedKeys.deriving(from: Self.origin(ofTurn: turn, at: self.path)) {
-                    try await activation.answer(turn: turn)
+                    try await TurnLog.$current.withValue(TurnLog(path: self.path, frame: turn)) {
+                        try await activation.answer(turn: turn)
+                    }
                 }
             } catch is DecodingError {
                 // The frame may have brought the state too, so the next turn needs a new activation.
@@ -72,6 +76,7 @@ final class WorkerActivation: Work {
             // The error of a canceled turn would consume its message.
             try Task.checkCancellation()
             try self.writer.send(encoded: answer)
+            if activation.hasEnded { return }
         }
     }
 
@@ -84,7 +89,10 @@ final class WorkerActivation: Work {
         try self.writer.send(encoded: TurnError(refusal).frame(activation: self.id, message: message.id))
     }
 
-    func receive(_ frame: [UInt8], type: String) { if type == "turn" { self.turns.add(frame) } }
+    func receive(_ frame: [UInt8], type: String) {
+        if type == "turn" { self.turns.add(frame) } else if type == "rows" { self.link.receive(frame) }
+    }
+
     func stop() { self.isStopped.store(true, ordering: .relaxed) }
 
     /// Ends the activation before the next turn that was sent ahead.

@@ -28,7 +28,7 @@ final class WorkerConnection: Sendable {
     }
 
     /// The welcome lacks a feature that this SDK needs.
-    private struct NodeTooOld: Error {}
+    private struct NodeTooOld: Error { var needed: String }
 
     private struct State {
         var work: [Int: (work: any Work, task: Task<Void, Never>)] = [:]
@@ -61,10 +61,13 @@ final class WorkerConnection: Sendable {
         async
     {
         // A new mesh lacks the feature for a moment, so only a second welcome without it is final.
+        var needed = ""
         for pause in [pause, .seconds(1)] {
-            do { return try await self.connect(to: address, after: pause, setup, endings) } catch {}
+            do { return try await self.connect(to: address, after: pause, setup, endings) } catch {
+                needed = (error as? NodeTooOld)?.needed ?? needed
+            }
         }
-        let error = AgentError(.unsupported, "this SDK needs meshnode 0.7.0 or later", hint: "upgrade all nodes")
+        let error = AgentError(.unsupported, needed, hint: "upgrade all nodes")
         endings.add(Ending(reason: error, isFinal: true))
     }
 
@@ -148,7 +151,7 @@ final class WorkerConnection: Sendable {
         do { header = try JSON.decode(from: line) } catch {
             // A turn whose body is nested too deeply must reach its activation, which fails only that turn.
             header = try JSON.decode(from: outline(ofFrame: line))
-            guard header.type == "turn" else { throw error }
+            guard header.type == "turn" || header.type == "rows" else { throw error }
         }
         let id = header.id ?? -1
         let term = header.until.map { StepGrant.Term(until: $0, after: header.after) }
@@ -173,7 +176,7 @@ final class WorkerConnection: Sendable {
         switch header.type {
         case "activate": self.begin(id, WorkerActivation(frame, writer: self.writer, setup: self.setup))
         case "welcome":
-            guard frame["features"]?.array?.contains(.string(ServedActor.feature)) == true else { throw NodeTooOld() }
+            try self.check(features: frame["features"]?.array?.map(\.text) ?? [])
             self.state.withLock { $0.welcomed = .now }
             guard self.setup.checks == nil else { break }
             let names = (self.setup.agents.keys.sorted() + self.setup.actors.keys.sorted()).joined(separator: ", ")
@@ -192,6 +195,17 @@ final class WorkerConnection: Sendable {
             self.connection.close()
         default: break
         }
+    }
+
+    private func check(features: [String]) throws(NodeTooOld) {
+        guard features.contains(ServedActor.feature) else {
+            throw NodeTooOld(needed: "this SDK needs meshnode 0.7.0 or later")
+        }
+        guard !features.contains(ServedActor.tablesFeature),
+            let actor = self.setup.actors.values.first(where: \.needsTables)
+        else { return }
+        throw NodeTooOld(
+            needed: "the tables, user, keptEvents or browser methods of \(actor.name) need meshnode 0.8.0 or later")
     }
 
     /// While it gets `busy`, the node lets no other run take the place of a canceled one whose code still executes.

@@ -43,6 +43,14 @@ package struct PathPattern: Sendable {
         return path
     }
 
+    /// The path with `*` for each key that is nil or missing. A given key is percent-encoded, so it is no wildcard.
+    package func wildcard(for keys: [String?]) throws(ActorError) -> String {
+        let missing = max(0, self.segments.count { $0 == nil } - keys.count)
+        var keys = (keys + Array(repeating: nil, count: missing))[...]
+        let parts = try self.path(for: keys.map { $0 ?? "x" }).split(separator: "/")
+        return zip(parts, self.segments).map { $1 == nil && keys.removeFirst() == nil ? "/*" : "/\($0)" }.joined()
+    }
+
     /// Returns the decoded keys of a path, or nil if it does not match.
     package func keys(of path: String) -> [String]? {
         let parts = path.split(separator: "/", omittingEmptySubsequences: false).dropFirst()

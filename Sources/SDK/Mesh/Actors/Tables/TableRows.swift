@@ -1,0 +1,126 @@
+internal import MeshAPI
+internal import MeshActors
+
+/// The rows of one table during one turn. A read sees all earlier turns, and this turn's own writes.
+public struct TableRows<Key: TableKey, Value: Codable & Sendable>: Sendable {
+    /// One row of a table.
+    public typealias Row = (key: Key, value: Value)
+
+    private static var listBytesMax: Int { 16 << 20 }
+
+    let table: ActorTable<Key, Value>
+    let isDeclared: Bool
+    let turn: TurnRows
+
+    /// Writes a row, in place of any with this key.
+    public func put(_ key: Key, _ value: Value) throws {
+        let key = try self.json(of: key)
+        self.turn.write(key, try ExactJSON(value, as: "a row of '\(self.table.name)'"), in: self.table.name)
+    }
+
+    /// Deletes a row, if there is one with this key.
+    public func delete(_ key: Key) throws { self.turn.write(try self.json(of: key), nil, in: self.table.name) }
+
+    /// The value of a row, or nil if there is none with this key.
+    public func get(_ key: Key) async throws -> Value? {
+        let key = try self.json(of: key)
+        if let row = self.turn.written(key, in: self.table.name) {
+            return row["delete"] == nil ? try self.value(of: row) : .none
+        }
+        let answer = try await self.turn.read(["table": .string(self.table.name), "key": key])
+        return try answer.frame["rows"]?.array?.first.map(self.value)
+    }
+
+    /// Rows in the order of their keys.
+    ///
+    /// - Parameters:
+    ///   - after: only greater keys. It may be the leading parts of a ``KeyPair``, which excludes all keys with them.
+    ///   - before: only smaller keys, in the same way.
+    ///   - prefix: only keys whose first part begins with this text.
+    ///   - leading: only keys that have these whole leading parts.
+    ///   - reverse: begins at the greatest key.
+    ///   - limit: the most rows to return. Rows of more than 16 MiB together throw `too_large`.
+    public func list(
+        after: (any TableKey)? = nil, before: (any TableKey)? = nil, prefix: String? = nil,
+        leading: (any TableKey)? = nil, reverse: Bool = false, limit: Int? = nil
+    ) async throws -> [Row] {
+        try self.check()
+        guard prefix == nil || leading == nil else { throw self.mistake("give either prefix or leading") }
+        guard limit ?? 0 >= 0 else {
+            throw ActorRefusal(AgentError.Code.invalidInput.rawValue, "the limit of a list is negative")
+        }
+        var range = Frame()
+        range["after"] = try after.map { try self.json(of: $0) }
+        range["before"] = try before.map { try self.json(of: $0) }
+        range["prefix"] = try prefix.map { try self.parts(of: $0)[0] } ?? leading.map { .array(try self.parts(of: $0)) }
+        range["reverse"] = reverse ? true : nil
+        let pending = ExactJSON.array(self.turn.writes(in: self.table.name))
+        var (rows, bytes) = ([Row](), 0)
+        while rows.count < limit ?? .max {
+            range["limit"] = limit.map { .integer($0 - rows.count) }
+            let answer = try await self.turn.read(
+                ["table": .string(self.table.name), "list": .object(range), "pending": pending])
+            bytes += answer.byteCount
+            guard bytes <= Self.listBytesMax else {
+                throw AgentError(
+                    .tooLarge, "a list of '\(self.table.name)' has more than 16 MiB", hint: "give it a smaller limit")
+            }
+            let page = answer.frame["rows"]?.array ?? []
+            for row in page { rows.append((try self.key(of: row), try self.value(of: row))) }
+            guard answer.frame["more"] == true, let last = page.last else { break }
+            range[reverse ? "before" : "after"] = last["key"]
+        }
+        return rows
+    }
+
+    private func check() throws(ActorError) {
+        try self.turn.lifetime.check(at: self.turn.path)
+        guard self.isDeclared else { throw self.mistake("add the table '\(self.table.name)' to the actor's tables") }
+    }
+
+    private func json(of key: any TableKey) throws -> ExactJSON {
+        let parts = try self.parts(of: key)
+        return Key.partKinds.count == 1 ? parts[0] : .array(parts)
+    }
+
+    private func parts(of key: any TableKey) throws -> [ExactJSON] {
+        try self.check()
+        let parts = key.parts
+        guard !parts.isEmpty, Key.partKinds.starts(with: parts.map(\.kind)) else {
+            throw self.mistake("no key of the table '\(self.table.name)' begins with a \(type(of: key))")
+        }
+        return try TableKeyPart.json(of: parts, in: self.table.name)
+    }
+
+    private func key(of row: ExactJSON) throws(AgentError) -> Key {
+        guard let key = Key(parts: TableKeyPart.parts(of: row["key"] ?? .null)) else {
+            throw AgentError(
+                "invalid_state", "the key of \(self.name(of: row)) is not a \(Key.self)",
+                hint: "give a table with other keys another name")
+        }
+        return key
+    }
+
+    /// A row follows the rules of a state's version.
+    private func value(of row: ExactJSON) throws -> Value {
+        var json = row["value"] ?? .null
+        let found = row["version"]?.string
+        try self.turn.newerVersions.check(version: found, of: self.name(of: row), own: self.turn.version)
+        if let migrate = self.table.migrate, found ?? "" != self.turn.version,
+            !self.turn.newerVersions.all.contains(found ?? "")
+        {
+            json = try json.migrated { try migrate(&$0, found) }
+        }
+        do { return try convert(json, code: .invalidValue, as: self.name(of: row)) } catch {
+            throw AgentError("invalid_state", error.message, hint: "convert it in the table's migrate")
+        }
+    }
+
+    private func name(of row: ExactJSON) -> String {
+        "the row \(row["key"]?.json ?? "") in '\(self.table.name)' of \(self.turn.path)"
+    }
+
+    private func mistake(_ message: String) -> ActorError {
+        ActorError(.invalidArgument, path: self.turn.path, message)
+    }
+}

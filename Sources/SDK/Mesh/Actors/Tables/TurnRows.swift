@@ -1,0 +1,50 @@
+internal import MeshAPI
+internal import MeshActors
+internal import Synchronization
+
+/// The rows that one turn has written, and its way to the stored ones.
+final class TurnRows: Sendable {
+    let path: String
+    /// That of the actor's code, or an empty text.
+    let version: String
+    let newerVersions: NewerVersions
+    let lifetime = TurnLifetime()
+    let link: ActivationLink
+    private let message: String
+    /// By table, and by the JSON of the key, since `String` takes two spellings of `é` for one.
+    private let pending = Mutex<[String: [[UInt8]: ExactJSON]]>([:])
+
+    init(path: String, message: String, version: String, newerVersions: NewerVersions, link: ActivationLink) {
+        self.path = path
+        self.message = message
+        self.version = version
+        self.newerVersions = newerVersions
+        self.link = link
+    }
+
+    /// The `rows` of the turn's answer.
+    var writes: [ExactJSON] { self.pending.withLock { $0.values.flatMap(\.values) } }
+
+    func writes(in table: String) -> [ExactJSON] { self.pending.withLock { Array(($0[table] ?? [:]).values) } }
+
+    func written(_ key: ExactJSON, in table: String) -> ExactJSON? {
+        self.pending.withLock { $0[table]?[JSON.encode(key)] }
+    }
+
+    /// Nil deletes the row.
+    func write(_ key: ExactJSON, _ value: ExactJSON?, in table: String) {
+        var row: Frame = ["table": .string(table), "key": key]
+        if let value {
+            row["value"] = value
+            if !self.version.isEmpty { row["version"] = .string(self.version) }
+        } else {
+            row["delete"] = true
+        }
+        self.pending.withLock { $0[table, default: [:]][JSON.encode(key)] = .object(row) }
+    }
+
+    func read(_ request: Frame) async throws -> ActivationLink.Answer {
+        try self.lifetime.check(at: self.path)
+        return try await self.link.read(request, for: self.message)
+    }
+}
