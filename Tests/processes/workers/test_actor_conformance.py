@@ -9,6 +9,7 @@ import json
 import os
 import subprocess
 import sys
+import unittest
 
 import yaml
 
@@ -25,6 +26,7 @@ from meshnode import Actor, ActorCall, MeshError
 FOLDER = ROOT / "Tests/conformance"
 CASES = yaml.safe_load((FOLDER / "actors.yaml").read_text())
 PYTHON_WORKER = [sys.executable, "-m", "meshnode", "worker", FOLDER / "probe.py"]
+SWIFT_WORKER = os.environ.get("MESHNODE_TEST_SWIFT_WORKER", "")
 FIELDS = {"run", "look", "until", "events", "exists", "at", "gives", "error", "token", "mark", "after"}
 
 
@@ -132,6 +134,10 @@ class ActorConformance(Suite):
     @needs_typescript
     def test_typescript(self):
         self.conform("typescript", NODE, FOLDER / "probe.ts")
+
+    @unittest.skipUnless(SWIFT_WORKER, "the Swift worker has a step of its own: scripts/test conformance")
+    def test_swift(self):
+        self.conform("swift", SWIFT_WORKER)
 
 
 class FakeActorConformance(Suite):
