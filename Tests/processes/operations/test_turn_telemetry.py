@@ -57,7 +57,7 @@ mesh.run()
 """
 TYPESCRIPT = f"""
 import {{ actor, method, serve }} from "{ROOT}/cluster/sdk/typescript/src/worker/index.ts";
-const talk = method({{ run: async (_, ctx) => {{ await null; console.warn("one\\\\ntwo"); return ctx.messageId; }} }});
+const talk = method({{ run: async (_, ctx) => {{ await null; console.warn("one\\ntwo"); return ctx.messageId; }} }});
 await serve([actor({{ path: "/rooms/{{id}}", state: {{ type: "object" }}, methods: {{ talk }} }})]);
 """
 
