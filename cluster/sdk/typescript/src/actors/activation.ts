@@ -48,7 +48,7 @@ const QUEUED_MAX = 64;
 /** For so long, queued turns follow each other at once, and their answers share a write to the socket. */
 const BURST_MS = 2;
 
-const running = new AsyncLocalStorage<Turn>();
+export const running = new AsyncLocalStorage<Turn>();
 currentTurn.find = () => {
   const turn = running.getStore();
   return turn?.hasReturned ? undefined : turn;
@@ -157,7 +157,7 @@ export class Activation {
     } catch (error) {
       const isFault = !(error instanceof Refusal);
       this.#dropsAhead = isFault;
-      if (isFault && !this.#isStopped) this.#log(error);
+      if (isFault && !this.#isStopped) running.run(turn, () => this.#log(error));
       fields = { answer: { id: message.id, error: described(error) } };
     }
     [turn.hasReturned, this.#controller] = [true, undefined];
