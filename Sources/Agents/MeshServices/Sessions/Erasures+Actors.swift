@@ -18,7 +18,8 @@ extension Erasures {
 
     /// Whether the caller may erase this actor for its user, with the runs that it has started.
     private func mayErase(actor path: ActorPath) -> Bool {
-        self.caller.role == .admin && self.service.namespaces.namespace(ofActor: path) == self.actorsNamespace
+        let namespace = self.service.namespaces.namespace(ofActor: path)
+        return namespace == self.actorsNamespace && self.caller.mayErase(actor: path, in: namespace)
     }
 
     private var personalClasses: [ActorDefinition] {

@@ -13,7 +13,7 @@ extension PartitionState {
     ) -> CommandOutcome {
         switch command {
         case .turn(let turn), .enqueueAndTurn(_, _, let turn):
-            let (life, endsLife) = (self.actors[turn.path].life, turn.changes.contains(where: \.endsActorLife))
+            let (life, endsLife) = (self.actors[turn.path].life, turn.changes.contains { LifeChange($0) == .end })
             // The stored reply needs the position before the turn has been applied. A life that begins has this place.
             var position = EventPosition(
                 of: endsLife ? nil : life, in: entry.incarnation, at: entry.index, command: entry.command)
@@ -55,10 +55,6 @@ extension PartitionState {
         self.buffer.put(PartitionKeys.lastEnd(of: path), writer.bytes)
         entry.endedLives.append(path)
     }
-}
-
-extension StateChange {
-    fileprivate var endsActorLife: Bool { self.key.first == 0xFD && self.key == [0xFD, 1] }
 }
 
 extension CommandOutcome {

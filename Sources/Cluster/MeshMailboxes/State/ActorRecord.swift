@@ -165,7 +165,6 @@ extension ActorRecord {
         self.lastChange?.write(to: &writer)
         writer.write(self.version)
         writer.write(self.timerCount)
-        if let life = self.life { writer.write(life.trimmedEvents) }
         writer.write((self.holder == nil ? 0 : 1) as UInt8)
         if let holder = self.holder { writer.write(holder) }
         writer.write(UInt8(self.lanes.count))
@@ -192,11 +191,6 @@ extension ActorRecord {
         if first & Self.changeFlag != 0 { self.lastChange = try LastChange.read(from: &reader) }
         self.version = try reader.read()
         self.timerCount = try reader.read()
-        if let lastEvent = self.life?.lastEvent {
-            let trimmed = try reader.read(UInt64.self)
-            guard trimmed <= lastEvent, lastEvent < 1 << 53 else { throw WireError(.invalidValue, at: reader.offset) }
-            self.life?.trimmedEvents = trimmed
-        }
         self.holder = try reader.flag() ? try reader.holder() : nil
         for _ in 0..<(try reader.read(UInt8.self)) {
             let start = reader.offset

@@ -70,7 +70,13 @@ extension Envelope {
     }
 
     /// Who has sent it, for people. A timer's message has the timer's name in place of a sender.
-    public var callerName: String { self.kind == .timer ? "timer \(self.message.sender)" : self.message.sender }
+    ///
+    /// It does not name a token's user, since erasing that user would leave the name in the records of shared actors.
+    public var callerName: String {
+        if self.kind == .timer { return "timer \(self.message.sender)" }
+        if self.isFromToken { return "a browser's token" }
+        return self.caller?.name ?? self.message.sender
+    }
 }
 
 private func isNameByte(_ byte: UInt8) -> Bool {

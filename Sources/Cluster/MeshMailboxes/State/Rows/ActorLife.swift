@@ -29,8 +29,6 @@ public struct ActorLife: Hashable, Sendable {
 extension ActorRecord {
     /// What a record keeps of the actor's present life. An actor that has never needed one has none.
     public struct Life: Hashable, Sendable {
-        /// The number of its oldest events that are no longer kept.
-        var trimmedEvents: UInt64 = 0
         public var id: ActorLife
         /// It has written a row, and no read has shown that none is left.
         var hasRows = false
@@ -39,6 +37,8 @@ extension ActorRecord {
         var statelessAt: UInt64 = 0
         /// The number of the newest kept event, or 0.
         public var lastEvent: UInt64 = 0
+        /// The number of its oldest events that are no longer kept.
+        var trimmedEvents: UInt64 = 0
 
         func write(to writer: inout WireWriter) {
             self.id.write(to: &writer)
@@ -46,12 +46,17 @@ extension ActorRecord {
             writer.write(self.openCallbacks)
             writer.write(self.statelessAt)
             writer.write(self.lastEvent)
+            writer.write(self.trimmedEvents)
         }
 
         static func read(from reader: inout WireReader) throws(WireError) -> Life {
-            Life(
+            let life = Life(
                 id: try ActorLife.read(from: &reader), hasRows: try reader.flag(), openCallbacks: try reader.read(),
-                statelessAt: try reader.read(), lastEvent: try reader.read())
+                statelessAt: try reader.read(), lastEvent: try reader.read(), trimmedEvents: try reader.read())
+            guard life.trimmedEvents <= life.lastEvent, life.lastEvent < 1 << 53 else {
+                throw WireError(.invalidValue, at: reader.offset)
+            }
+            return life
         }
     }
 }
