@@ -25,7 +25,9 @@ NAMES = itertools.count()
 
 def selected(rows, after=None, before=None, prefix=None, reverse=False, limit=None):
     def matches(key):
-        has_prefix = key[0].startswith(prefix) if isinstance(prefix, str) else key[: len(prefix or [])] == (prefix or [])
+        has_prefix = (
+            key[0].startswith(prefix) if isinstance(prefix, str) else key[: len(prefix or [])] == (prefix or [])
+        )
         return has_prefix and (not after or key[: len(after)] > after) and (not before or key < before)
 
     return sorted(([list(key), value] for key, value in rows.items() if matches(list(key))), reverse=reverse)[:limit]
@@ -76,7 +78,9 @@ class Tables(MeshCase):
         for path in self.books():
             rows = {}
             for number in range(15):
-                writes = [[draw_key(chance), chance.choice([number, number, None])] for _ in range(chance.randrange(12))]
+                writes = [
+                    [draw_key(chance), chance.choice([number, number, None])] for _ in range(chance.randrange(12))
+                ]
                 rows = {k: v for k, v in (rows | {tuple(key): value for key, value in writes}).items() if v is not None}
                 queries = [draw_query(chance) for _ in range(10)]
                 found = self.call(path, "edit", writes=writes, queries=queries)

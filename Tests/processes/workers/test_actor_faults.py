@@ -144,7 +144,11 @@ class Search:
         self.note("the faults have ended")
         self.workers.wait_retired()
         self.bank.touch("close")
-        problems = [self.bank.settle().report(), self.shelf.report(), *(each.audit().report() for each in self.journals)]
+        problems = [
+            self.bank.settle().report(),
+            self.shelf.report(),
+            *(each.audit().report() for each in self.journals),
+        ]
         problems += (f"{each.output.name} has exited:\n{each.text()[-1000:]}" for each in self.workers.crashes())
         problems += (f"{node.name} has exited:\n{node.tail()}" for node in self.nodes if not node.running)
         self.note("the audit has ended")

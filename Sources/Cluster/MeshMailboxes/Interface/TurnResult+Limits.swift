@@ -41,8 +41,9 @@ extension TurnResult {
             return error(what, count, "bytes", StateChange.valueBytesMax, hint: Self.fieldHint)
         }
         if self.changes.count > Turn.changesMax {
-            let what = "changed \(self.largestPart { _ in 1 }?.name ?? "its state") most, with a total of"
-            return error(what, self.changes.count, "keys, rows and events", Turn.changesMax, hint: split)
+            let part = self.largestPart { _ in 1 }.flatMap { $0.size > 1 ? "; \($0.name) has \($0.size) of them" : nil }
+            let what = "changed \(self.changes.count) keys, rows and events, and the limit is \(Turn.changesMax)"
+            return MeshError(turnOf: path, "\(what) in one turn\(part ?? "")", hint: split)
         }
         // One more may be the reply.
         if self.letters.count >= Turn.outboxMax {
