@@ -3,13 +3,13 @@ internal import CTemplates
 
 /// A project in cluster/templates, for `meshnode new project --template`.
 enum BundledTemplate: String, CaseIterable, ExpressibleByArgument {
-    case support, chat, batch, documents, analyst, coder, actors
+    case support, chat, batch, documents, analyst, coder, actors, desk
 
-    /// The directory with the files that start a node for the tests. The tests of `actors` need no node.
+    /// The directory with the files that start a node for the tests. The tests of `actors` and `desk` need no node.
     private static let common = "common"
 
     var files: [(name: String, text: String)] {
-        let directories = self == .actors ? [self.rawValue] : [self.rawValue, Self.common]
+        let directories = self == .actors || self == .desk ? [self.rawValue] : [self.rawValue, Self.common]
         return Self.embedded.compactMap { file -> (name: String, text: String)? in
             let parts = file.path.split(separator: "/", maxSplits: 1).map { String($0) }
             guard parts.count == 2, directories.contains(parts[0]) else { return nil }

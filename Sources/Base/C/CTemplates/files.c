@@ -91,6 +91,22 @@ static const struct { const char *name; const unsigned char *text; } files[] = {
 #embed "../../../../cluster/templates/common/tests/fake_model.py" suffix(,)
 0}}, {"common/tests/local_mesh.py", (const unsigned char[]){
 #embed "../../../../cluster/templates/common/tests/local_mesh.py" suffix(,)
+0}}, {"desk/.env", (const unsigned char[]){
+#embed "../../../../cluster/templates/desk/.env" suffix(,)
+0}}, {"desk/README.md", (const unsigned char[]){
+#embed "../../../../cluster/templates/desk/README.md" suffix(,)
+0}}, {"desk/backend.py", (const unsigned char[]){
+#embed "../../../../cluster/templates/desk/backend.py" suffix(,)
+0}}, {"desk/desk.py", (const unsigned char[]){
+#embed "../../../../cluster/templates/desk/desk.py" suffix(,)
+0}}, {"desk/static/index.html", (const unsigned char[]){
+#embed "../../../../cluster/templates/desk/static/index.html" suffix(,)
+0}}, {"desk/static/meshnode.js", (const unsigned char[]){
+#embed "../../../../cluster/templates/desk/static/meshnode.js" suffix(,)
+0}}, {"desk/static/page.js", (const unsigned char[]){
+#embed "../../../../cluster/templates/desk/static/page.js" suffix(,)
+0}}, {"desk/test_desk.py", (const unsigned char[]){
+#embed "../../../../cluster/templates/desk/test_desk.py" suffix(,)
 0}}, {"documents/.env", (const unsigned char[]){
 #embed "../../../../cluster/templates/documents/.env" suffix(,)
 0}}, {"documents/README.md", (const unsigned char[]){
