@@ -103,6 +103,14 @@ import Testing
         #expect(ZonedCron(zoned.text) == zoned)
     }
 
+    @Test("the void events of a life's last turn count towards no limit") func lastTurn() {
+        let kept = StateChange(ActorEvent(json: [1], isKept: true), keeping: 1)
+        let unkept = StateChange(ActorEvent(json: [2], isKept: false), keeping: 1)
+        var result = TurnResult(changes: Array(repeating: kept, count: Turn.changesMax) + [unkept])
+        result.endLife()
+        #expect(result.changes == [unkept, LifeChange.end.change])
+    }
+
     private static func refusal(of result: TurnResult, isGateOpen: Bool = true) -> MeshError? {
         result.complaint(
             at: path("/a"), for: Self.order().envelope, isRead: false, limits: LeadLimits(), isGateOpen: isGateOpen)

@@ -79,7 +79,7 @@ extension TurnResult {
     /// Makes this the last turn of a life. Its changes must delete the whole state.
     public mutating func endLife() {
         let keys = self.changes.filter(\.isOfState).map(\.key)
-        self.changes.removeAll { $0.isOfState || $0.row != nil }
+        self.changes.removeAll { $0.isOfState || $0.row != nil || $0.keptEventsMax != nil }
         self.changes += LifeChange.ending(stateKeys: keys)
         self.timers = []
     }
