@@ -38,7 +38,8 @@ extension PartitionLead {
         switch source {
         case .waiting(let message):
             guard let slot = self.slots[path] else { return }
-            let wasBegun = slot.begun.contains(message.offset)
+            // A turn that waits for the version gate has run its code.
+            let wasBegun = slot.begun.contains(message.offset) || error == .awaitsUpgrade
             self.giveBack(message, at: path)
             if !wasBegun {
                 slot.begun.remove(message.offset)
