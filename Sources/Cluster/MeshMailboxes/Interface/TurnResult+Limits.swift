@@ -129,17 +129,19 @@ extension TurnResult {
 }
 
 extension StateChange {
-    /// The marks of saved state (0xFB), events (0xFC), lives (0xFD) and rows (0xFE).
-    fileprivate var needsGate: Bool { 0xFB...Self.rowMark ~= self.key.first ?? 0 }
+    fileprivate var needsGate: Bool { self.row != nil || self.emitsEvent || LifeChange(self) != nil }
+
     /// A read may save the state for a migration, and emit an event that is not kept.
-    fileprivate var isClosedToReads: Bool { 0xFC...Self.rowMark ~= self.key.first ?? 0 && self.key != [0xFC, 0] }
+    fileprivate var isClosedToReads: Bool {
+        self.needsGate && self.key.first != LifeChange.migrationMark && !self.emitsUnkeptEvent
+    }
 
     fileprivate var name: String { clipped(String(decoding: self.key, as: UTF8.self), toBytes: 64) }
 
     /// What it changes, for an error.
     fileprivate var owner: String {
         if let row = self.row { return "the table '\(String(decoding: row.prefix { $0 != 0 }, as: UTF8.self))'" }
-        if self.key.first == 0xFC { return "its list of events" }
+        if self.emitsEvent { return "its list of events" }
         return self.needsGate || self.partitionKey != nil ? "the node's own data" : "the field '\(self.name)'"
     }
 }

@@ -20,7 +20,7 @@ public enum LifeChange: Hashable, Sendable {
     case restore(pieces: UInt8)
 
     private static let lifeMark: UInt8 = 0xFD
-    private static let migrationMark: UInt8 = 0xFB
+    static let migrationMark: UInt8 = 0xFB
 
     /// Nil for any other change.
     public init?(_ change: StateChange) {
