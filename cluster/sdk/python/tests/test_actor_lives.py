@@ -165,7 +165,8 @@ async def test_a_large_field_gets_one_warning_and_an_oversized_turn_names_its_ca
 
 
 async def test_a_replay_gets_the_same_reply_and_position(desk: Any) -> None:
-    mesh, seen = desk.mesh, []
+    mesh: Mesh = desk.mesh
+    seen = []
 
     @mesh.agent
     async def poster(ctx: Context) -> None:
@@ -236,7 +237,8 @@ async def test_a_refused_watch_raises(response: Any) -> None:
 
 @pytest.mark.parametrize("is_told", [True, False])
 async def test_a_subscriber_learns_of_each_gap(is_told: bool, caplog: Any) -> None:
-    ready, message = ("ready", None, {}), ("message", None, {"subject": "a", "headers": {}, "text": "1"})
+    ready: Any = ("ready", None, {})
+    message = ("message", None, {"subject": "a", "headers": {}, "text": "1"})
     slow = [("dropped", None, 3), ("gap", None, {"reason": "slow"})]
     mesh, node, _ = streams(
         [ready, message, *slow, message, ("gap", None, {"reason": "unreachable"}), message], [ready, message]

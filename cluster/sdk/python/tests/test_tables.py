@@ -42,6 +42,9 @@ class Point:
 class Script:
     """An actor whose turns execute the test's function with its table, and answer their reads with `stored`."""
 
+    body: Callable[..., Any]
+    result: Any = None
+
     def __init__(self, value: Any = Note, *stored: Frame, migrate: Any = None, **options: Any) -> None:
         script, self.stored = self, list(stored)
 
@@ -56,7 +59,7 @@ class Script:
             async def read(self) -> None:
                 await self.write()
 
-        self.turns, self.result = Turns(Notes, **options), None
+        self.turns = Turns(Notes, **options)
 
     async def run(self, body: Callable[..., Any], name: str = "write") -> Frame:
         self.body = body
@@ -366,14 +369,15 @@ def test_a_wrong_declaration_is_refused() -> None:
     for key in float, tuple[int], tuple[int, ...], list[int]:
         with pytest.raises(TypeError, match="the key of a Table"):
             Table(key, str)
-    for rows, options, problem in [
+    cases: list[tuple[Any, Frame, str]] = [
         (Table(int, Hidden), {}, "excluded field 'text'"),
         (Table(int, threading.Event), {}, "not for JSON"),
         (Table(int, str, migrate=lambda value, _: value), {}, "would never run"),
         (None, {"user": "{customer}"}, "only placeholders"),
         (None, {"user": "{id"}, "only placeholders"),
         (None, {"kept_events": 0}, "from 1 to 100000"),
-    ]:
+    ]
+    for rows, options, problem in cases:
         with pytest.raises((TypeError, ValueError), match=problem):
             register(rows, **options)
     with pytest.raises(TypeError, match="has a Table"):
