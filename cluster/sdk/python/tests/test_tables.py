@@ -231,7 +231,8 @@ async def test_a_read_that_is_not_awaited_fails_the_turn() -> None:
 
 
 async def test_a_table_is_closed_outside_its_turn() -> None:
-    tasks, go = [], asyncio.Event()
+    tasks: list[asyncio.Task[Any]] = []
+    go = asyncio.Event()
 
     async def late(action: Callable[[], Any]) -> None:
         await go.wait()
