@@ -188,6 +188,15 @@ class Rooms(AccessCase):
 
     # Keys with paths
 
+    def test_a_key_erases_no_runs_of_actors_beyond_its_paths(self) -> None:
+        token = self.token("kim", actors=[self.room, self.other])
+        runs = [self.begin(token, "visit", self.name, at=room) for room in (self.room, self.other)]
+        for run in runs:
+            self.wait_run(run)
+        erased = self.fetch(self.key(paths=[self.room]), "DELETE", "/v1/users/kim").json
+        self.assertEqual([self.node.request("GET", f"/v1/runs/{run}").status for run in runs], [404, 200])
+        self.assertEqual((erased["runs"], erased["other_owners"]), (1, [""]))
+
     def test_a_key_reaches_only_its_paths_and_its_tokens_no_more(self) -> None:
         created = self.node.command("apikey", "create", self.name, "--paths", "/rooms/acme/*", "--agents", "none")
         key = self.succeed(created).stdout.strip()

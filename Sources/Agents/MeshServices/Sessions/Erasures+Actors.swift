@@ -77,6 +77,39 @@ extension Erasures {
         return owners
     }
 
+    /// Whether it may erase all that a worker's key has of the user. That key may serve actors beyond its paths.
+    func mayEraseAllRuns(of user: String, under owner: String?) async throws -> Bool {
+        guard self.caller.role != .admin else { return true }
+        let admin = self.engine.service(for: .admin)
+        var filter = RunFilter()
+        filter.user = EndUser.shortened(user)
+        for id in try await admin.search.ids(matching: filter) {
+            guard let record = try await admin.record(of: id), record.owner == owner else { continue }
+            guard let path = record.tags?.actor.flatMap({ try? ActorPath($0) }), self.mayErase(actor: path) else {
+                return false
+            }
+        }
+        return true
+    }
+
+    /// The owners of workers in the namespace that have sessions, files or memory of the user. Those outlast the runs
+    /// that lead to them, and nothing else tells whether an actor has started these runs.
+    func workersKeys(withDataOf user: String) async throws -> [String] {
+        let team = self.actorsNamespace
+        guard self.caller.role == .admin, self.personalClasses.contains(where: { $0.team == team }) else { return [] }
+        var owners: [String?] = [team.map { $0 + "/node:actors" }]
+        for key in self.engine.mesh.definitions(ofKind: "APIKey").compactMap(\.json)
+        where ["worker", "admin"].contains(key["role"]?.string) && key["namespace"]?.string == team {
+            owners.append((key["owner"] ?? key["name"])?.string)
+        }
+        var found: [String] = []
+        for owner in owners where owner != self.caller.id {
+            let traces = try await UserTraces(user: EndUser(user, owner: owner).key).all(in: self.engine)
+            if !traces.isEmpty { found.append(owner ?? "") }
+        }
+        return found
+    }
+
     /// The runs that the user's actors have started, and those that other actors have started for the user.
     func runsOfActors(_ actors: Set<String>, for user: String) async throws -> [(id: String, record: RunRecord)] {
         let admin = self.engine.service(for: .admin)

@@ -66,7 +66,9 @@ package struct Erasures: CallerService {
             for owner in runs.filter({ $0.record.tags?.user == EndUser.shortened(name) }).map(\.record.owner)
             where owners.insert(owner).inserted {
                 // A key that serves several namespaces may have another person of this name.
-                guard owner.flatMap(self.service.namespaces.namespace(ofOwner:)) == self.actorsNamespace else {
+                guard owner.flatMap(self.service.namespaces.namespace(ofOwner:)) == self.actorsNamespace,
+                    try await self.mayEraseAllRuns(of: name, under: owner)
+                else {
                     shared.insert(owner ?? "")
                     continue
                 }
@@ -80,7 +82,8 @@ package struct Erasures: CallerService {
             try await self.eraseOwned(by: name, from: memory, andRunsOf: actors, &erasure)
             // A callback for a destroyed actor may have become a dead letter meanwhile.
             if erasure.runs > 0 { try await self.eraseActors(of: name, into: &actors, &erasure) }
-            let others = Set(erasure.otherOwners).subtracting(owners.map { $0 ?? "" }).union(shared)
+            let holders = try await self.workersKeys(withDataOf: name)
+            let others = Set(erasure.otherOwners + holders).subtracting(owners.map { $0 ?? "" }).union(shared)
             erasure.otherOwners = others.union(try await self.ownersOfOtherActors(of: name)).sorted()
         } catch { failure = failure ?? error }
         erasure.actors = actors.count
