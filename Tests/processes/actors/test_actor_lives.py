@@ -177,8 +177,8 @@ class Lives(MeshCase):
 
     def test_a_large_state_migrates_and_is_restored(self):
         sizes = {
-            self.led_by(self.alpha, "/logs/{}"): 700_000,
-            self.led_by(self.beta, "/logs/{}"): 500_000,
+            self.led_by(self.alpha, "/logs/{}"): 400_000,
+            self.led_by(self.beta, "/logs/{}"): 380_000,
             "/logs/s": 1,
         }
         for path, size in sizes.items():

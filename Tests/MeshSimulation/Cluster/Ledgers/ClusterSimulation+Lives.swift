@@ -64,8 +64,8 @@ extension ClusterSimulation {
         state[Self.lifeKey] = life
         let number = self.random.below(8)
         var result = TurnResult(changes: [StateChange(table: "t", key: RowKey([.integer(Int64(number))]), value: life)])
-        // Those of a hoard are never due.
-        let due = self.wall + (timers > 1 ? 1 << 40 : UInt64(self.random.below(300)))
+        // The end of a life mostly comes before a hoard is due.
+        let due = self.wall + (timers > 1 ? 1_000 : UInt64(self.random.below(300)))
         result.timers = (0..<timers).map { .set(name: "\(timers)/\($0)", due: due, schedule: "", body: life) }
         let isRefused = number == 0
         var question = Envelope(
