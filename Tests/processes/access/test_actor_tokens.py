@@ -39,6 +39,7 @@ for message in map(json.loads, sys.stdin):
     pathlib.Path(sys.argv[1]).touch()
     print(json.dumps({"id": message["id"], "reply": None}), flush=True)
 """
+READS = ("watch", "events", "exists")
 RUN_READS = ["", "/events", "/steps", "/steps/{key}", "/files/{index}"]
 RUN_READS += [f"/workspace{end}" for end in ("", "/file", "/archive", "/diff")]
 # A token for actors reaches these routes, and those that need no credential.
@@ -197,9 +198,14 @@ class Rooms(AccessCase):
         self.call(key, "wipe")
         with self.page(key) as frames:
             for path in "/rooms/evil/a", "/rooms/acme", "/rooms/acme/a/b", "/rooms/acme%2Fa/b", "/meshnode/echo/a":
-                for method, verb in ("POST", "call"), ("POST", "send"), ("GET", "watch"):
+                for method, verb in ("POST", "call"), ("POST", "send"), *(("GET", each) for each in READS):
                     self.assertEqual(self.both(key, frames, method, f"/v1/{verb}{path}"), 403, path)
         self.fetch(key, "GET", "/v1/kv", status=403)
+        self.assertIs(self.fetch(key, "GET", f"/v1/exists{self.room}").json["exists"], True)
+        listed = self.fetch(key, "GET", f"/v1/states?pattern={self.room}").json["actors"]
+        self.assertEqual([each["path"] for each in listed], [self.room])
+        for query in "", "?pattern=/rooms/*/*", "?pattern=/rooms/acme/*&pattern=/vaults/*":
+            self.fetch(key, "GET", f"/v1/states{query}", status=403)
         for creator, actors, status in [
             (key, ["/rooms/acme/*", {"path": "/rooms/acme/*"}], 200),
             (key, ["/rooms/*/a"], 403),
@@ -260,8 +266,11 @@ class Rooms(AccessCase):
             for path in paths:
                 for verb in "call", "send":
                     self.assertEqual(self.both(token, frames, "POST", f"/v1/{verb}{path}?method=post"), 403, path)
-                self.assertEqual(self.both(token, frames, "GET", f"/v1/watch{path}"), 403, path)
+                for verb in READS:
+                    self.assertEqual(self.both(token, frames, "GET", f"/v1/{verb}{path}"), 403, path)
             self.assertEqual(self.both(token, frames, "GET", "/v1/watch/vaults/own"), 403)
+            frames.send({"method": "GET", "path": "/v1/events/vaults/own", "waits": True})
+            self.assertEqual(frames.receive()["status"], 200)
         self.assertEqual(self.callers(self.other), [])
 
     def test_a_token_reaches_no_other_method_and_chooses_no_delivery(self) -> None:
