@@ -16,8 +16,10 @@ final class SubjectLosses: Sendable {
         var asker: String
     }
 
-    /// Only a node that has published gives one. It names the latest message that the asker has not confirmed.
+    /// It names the latest message that the asker has not confirmed.
     private struct Answer: Codable, Sendable {
+        /// It differs after a restart. Nil stands for a member that has not answered.
+        var boot: Int?
         var number: Int?
         var ageMilliseconds: Int64 = 0
     }
@@ -26,7 +28,7 @@ final class SubjectLosses: Sendable {
         var latest: Publication?
         /// For each member that has ever confirmed a message, the latest one that it has not.
         var missed: [String: Publication?] = [:]
-        /// The last answers of the members that publish.
+        /// The last answers of the other members.
         var answers: [NodeID: Answer] = [:]
         var nextRound = ContinuousClock.now
         var watchers = 0
@@ -35,6 +37,7 @@ final class SubjectLosses: Sendable {
     private static let period = Duration.seconds(2)
 
     private let mesh: any MeshClient
+    private let boot = Int.random(in: 0..<1 << 48)
     private let state = Mutex(State())
 
     init(mesh: any MeshClient) { self.mesh = mesh }
@@ -46,7 +49,7 @@ final class SubjectLosses: Sendable {
         self.state.withLock { state in
             for node in confirmed where !state.missed.keys.contains(node) { state.missed[node] = .some(state.latest) }
             // The numbers of two boots must differ.
-            let latest = Publication(number: (state.latest?.number ?? .random(in: 0..<1 << 48)) + 1, time: .now)
+            let latest = Publication(number: (state.latest?.number ?? self.boot) + 1, time: .now)
             state.latest = latest
             for node in Array(state.missed.keys) where !confirmed.contains(node) { state.missed[node] = latest }
         }
@@ -55,10 +58,11 @@ final class SubjectLosses: Sendable {
     func answer(_ request: [UInt8]) -> [UInt8] {
         guard let question = try? JSON.decode(Question.self, from: request) else { return [] }
         return self.state.withLock { state in
-            guard state.latest != nil else { return [] }
-            guard let missed = state.missed[question.asker, default: state.latest] else { return JSON.encode(Answer()) }
+            guard let missed = state.missed[question.asker, default: state.latest] else {
+                return JSON.encode(Answer(boot: self.boot))
+            }
             let age = (ContinuousClock.now - missed.time).nanoseconds / 1_000_000
-            return JSON.encode(Answer(number: missed.number, ageMilliseconds: Int64(age)))
+            return JSON.encode(Answer(boot: self.boot, number: missed.number, ageMilliseconds: Int64(age)))
         }
     }
 
@@ -94,13 +98,15 @@ final class SubjectLosses: Sendable {
                 }
             }
             var answers: [NodeID: Answer] = [:]
-            for await (node, answer) in tasks { answers[node] = answer }
+            for await (node, answer) in tasks { answers[node] = answer ?? Answer() }
             return answers
         }
         guard !Task.isCancelled else { return nil }
         let before = self.state.withLock { exchange(&$0.answers, with: answers) }
-        // A publisher's node that has gone cannot say what it has failed to deliver.
-        guard before.keys.allSatisfy({ answers[$0] != nil }) else { return .now }
+        // A node that has gone or restarted cannot say what it has failed to deliver since its last answer.
+        for (node, earlier) in before {
+            guard let answer = answers[node], earlier.boot == nil || earlier.boot == answer.boot else { return .now }
+        }
         let ages = answers.filter { $0.value.number != nil && $0.value.number != before[$0.key]?.number }
         return ages.map(\.value.ageMilliseconds).min().map { .now - .milliseconds(max(0, $0)) }
     }
