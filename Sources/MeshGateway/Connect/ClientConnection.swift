@@ -40,15 +40,12 @@ final class ClientConnection: Sendable {
             guard let self else { return }
             self.jobs.continuation.yield { await self.stop() }
         }
+        let sending = socket.sendAndClose(from: self.outbox, writeTimeout: self.service.limits.writeTimeout)
         await withDiscardingTaskGroup { group in
-            group.addTask {
-                try? await socket.send(from: self.outbox, writeTimeout: self.service.limits.writeTimeout)
-                self.outbox.finish()
-                await socket.close()
-            }
             group.addTask { await self.read(socket) }
             for await job in self.jobs.stream { group.addTask { await job() } }
         }
+        try? await socket.wait(for: sending)
     }
 
     private func read(_ socket: WebSocket) async {

@@ -127,11 +127,23 @@ struct WebSocket: WorkerSocket {
         return try await self.receive()
     }
 
-    func send(from frames: MessageQueue) async throws { try await self.send(from: frames, writeTimeout: nil) }
+    func send(from frames: MessageQueue) async throws {
+        try await self.wait(for: self.startSending(from: frames, writeTimeout: nil))
+    }
 
-    /// The event loop empties the queue, so a frame wakes no task. Cancelling the task closes the connection, and so
-    /// does a peer that takes longer than `writeTimeout` for one message.
-    func send(from frames: MessageQueue, writeTimeout: Duration?) async throws {
+    /// Sends the frames without a task. When they have ended, or a write has failed, it ends the queue and the connection.
+    func sendAndClose(from frames: MessageQueue, writeTimeout: Duration) -> EventLoopPromise<Void> {
+        let done = self.startSending(from: frames, writeTimeout: writeTimeout)
+        done.futureResult.whenComplete { _ in
+            frames.finish()
+            self.handler.value.close()
+        }
+        return done
+    }
+
+    /// The event loop empties the queue, so a frame wakes no task. A peer that takes longer than `writeTimeout` for one
+    /// message is disconnected.
+    private func startSending(from frames: MessageQueue, writeTimeout: Duration?) -> EventLoopPromise<Void> {
         let alarm = Alarm(on: self.channel)
         let loop = self.handler.eventLoop
         let done = loop.makePromise(of: Void.self)
@@ -144,10 +156,15 @@ struct WebSocket: WorkerSocket {
             let bound = NIOLoopBound(pump, eventLoop: loop)
             frames.observe { loop.execute { bound.value.run() } }
         }
+        return done
+    }
+
+    /// Waits until the frames of a queue are sent. Cancelling the task closes the connection.
+    func wait(for done: EventLoopPromise<Void>) async throws {
         try await withTaskCancellationHandler {
             try await done.futureResult.get()
         } onCancel: {
-            loop.execute { self.handler.value.close() }
+            self.handler.eventLoop.execute { self.handler.value.close() }
             done.fail(CancellationError())
         }
     }
