@@ -25,6 +25,12 @@ struct TypedTurn: Decodable {
         var deletesState = false
         var destroys = false
 
+        /// Whether a node of 0.7.0 would refuse or ignore one of them. A worker with tables never attaches to one.
+        var needsLives: Bool {
+            self.destroys || !self.events.isEmpty || self.timers.values.contains { $0["timezone"] != nil }
+                || self.starts.contains { $0["user"] != nil }
+        }
+
         /// One of the effects that a read-only method must not have, in words.
         var summary: String? {
             if !self.sends.isEmpty { return "sent a message" }
@@ -89,6 +95,7 @@ struct TypedActivation<Actor: TypedActor>: Activation {
             let outcome = try await TypedTurn.$isExecuting.withValue(true) {
                 try await self.execute(turn.message, runSeed: turn.runSeed ?? turn.message.id)
             }
+            if let postponement = self.link.postponement { throw postponement }
             var frame: Frame = ["type": "answer", "id": turn.id, "answer": .object(outcome.answer)]
             if let keys = outcome.keys { self.addChanges(to: &frame, storing: keys, isRead: outcome.isRead) }
             let bytes = JSON.encode(frame)
@@ -104,7 +111,8 @@ struct TypedActivation<Actor: TypedActor>: Activation {
             // The turns that were sent ahead belong to the next life.
             self.hasFaulted = outcome.destroys
             return bytes
-        } catch {
+        } catch let thrown {
+            let error: any Error = self.link.postponement ?? thrown
             self.decoded = nil
             self.hasFaulted = !(error is ActorRefusal)
             // Only a new activation learns that the mesh has been upgraded.
@@ -169,7 +177,7 @@ struct TypedActivation<Actor: TypedActor>: Activation {
             if !effects.events.isEmpty { try self.link.requireLives() }
             return Outcome(answer: answer, keys: state.loadedKeys, isRead: true)
         }
-        if effects.destroys || !effects.events.isEmpty { try self.link.requireLives() }
+        if effects.needsLives { try self.link.requireLives() }
         if effects.destroys { (effects.timers, effects.rows, answer["destroy"]) = ([:], [], true) }
         let timers = effects.timers.sorted { $0.key < $1.key }.map(\.value)
         let lists = ["send": effects.sends, "start": effects.starts, "timers": timers, "rows": effects.rows]

@@ -11,11 +11,13 @@ final class ActivationLink: Sendable {
         var waiters: [Int: Inbox<[UInt8]>] = [:]
         /// The frames of the waiters beyond `openMax`, the oldest first.
         var unsent: ArraySlice<[UInt8]> = []
+        var postponement: AgentError?
     }
 
     /// The node postpones the message of a turn that has this fault.
     static let upgradeIsOpen = AgentError(
-        NewerVersions.code, "tables, events, destroy and the list of timers need meshnode 0.8.0 on every node",
+        NewerVersions.code,
+        "tables, events, destroy, time zones, a run's user and the list of timers need meshnode 0.8.0 on every node",
         hint: "finish the upgrade; 'meshnode members' shows the versions")
     private static let openMax = 64
 
@@ -34,7 +36,16 @@ final class ActivationLink: Sendable {
         self.logger = logger
     }
 
-    func requireLives() throws(AgentError) { if !self.hasLives { throw Self.upgradeIsOpen } }
+    /// Why the present turn has to wait, even if its method has caught the error.
+    var postponement: AgentError? { self.state.withLock { $0.postponement } }
+
+    /// Makes `error` the outcome of the present turn, and returns it.
+    func postponing(_ error: AgentError) -> AgentError {
+        self.state.withLock { $0.postponement = $0.postponement ?? error }
+        return error
+    }
+
+    func requireLives() throws(AgentError) { if !self.hasLives { throw self.postponing(Self.upgradeIsOpen) } }
 
     /// The node answers, or stops the activation, which cancels the wait.
     func read(_ request: Frame, for message: String) async throws -> Answer {
@@ -75,7 +86,7 @@ final class ActivationLink: Sendable {
     func endTurn() {
         self.state.withLock { state in
             for waiter in state.waiters.values { waiter.finish() }
-            (state.waiters, state.unsent) = ([:], [])
+            (state.waiters, state.unsent, state.postponement) = ([:], [], nil)
         }
     }
 }

@@ -105,7 +105,9 @@ public struct TableRows<Key: TableKey, Value: Codable & Sendable>: Sendable {
     private func value(of row: ExactJSON) throws -> Value {
         var json = row["value"] ?? .null
         let found = row["version"]?.string
-        try self.turn.newerVersions.check(version: found, of: self.name(of: row), own: self.turn.version)
+        do { try self.turn.newerVersions.check(version: found, of: self.name(of: row), own: self.turn.version) } catch {
+            throw self.turn.link.postponing(error)
+        }
         if let migrate = self.table.migrate, found ?? "" != self.turn.version,
             !self.turn.newerVersions.all.contains(found ?? "")
         {
