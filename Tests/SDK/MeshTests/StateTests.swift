@@ -334,6 +334,18 @@ struct StateTests {
         #expect(answer.reply == "12345678901234567890.12345")
     }
 
+    @Test("a watcher with the code migrates the state of an older version, and no other")
+    func migratedWatch() throws {
+        func total(version: ExactJSON, among versions: [ExactJSON]) throws -> Decimal {
+            let state = try StoredState<Ledger>.observed(
+                ["sum": 7], version: version, among: versions, at: "/a", migratedBy: Ledger())
+            return state.total
+        }
+        #expect(try total(version: "1", among: ["1", "2"]) == 7)
+        #expect(try total(version: "1", among: ["1"]) == 7)
+        #expect(throws: AgentError.self) { try total(version: "3", among: ["1", "2", "3"]) }
+    }
+
     @Test("a watcher gets no state that needs migrating")
     func watch() {
         func fails<Actor: TypedActor>(_: Actor.Type, _ state: JSONValue, version: JSONValue?) -> Bool {

@@ -71,7 +71,7 @@ struct StoredState<Actor: TypedActor> {
         return (keys, read)
     }
 
-    /// Throws `unmigrated_state` if a watcher would misread the keys. Only a worker can migrate them.
+    /// Throws `unmigrated_state` if a watcher would misread the keys.
     ///
     /// `version` is null for a state without one, and nil if the node does not say.
     static func checkIsMigrated(_ stored: JSONObject, version: ExactJSON?, at path: String) throws {
@@ -88,6 +88,24 @@ struct StoredState<Actor: TypedActor> {
         throw AgentError(
             "unmigrated_state", "\(path) has the state of another version\(found), and \(Actor.self) has \(own)",
             hint: "call any of its methods, which migrates it, or watch its path for the stored keys")
+    }
+
+    /// The state as a watcher or a listing shows it. With `code`, that of an older version passes through its migration.
+    ///
+    /// `versions` are those of the type, in the order in which the mesh first saw them.
+    static func observed(
+        _ stored: JSONObject, version: ExactJSON?, among versions: [ExactJSON], at path: String, migratedBy code: Actor?
+    ) throws -> Actor.State {
+        // Code that the mesh has not seen yet is newer than all that it has seen.
+        let older = versions.prefix { $0 != self.ownVersion }
+        guard let code, Actor.migrates, self.ownVersion != nil, let version, version == .null || older.contains(version)
+        else {
+            try self.checkIsMigrated(stored, version: version, at: path)
+            return try decodeState(stored, over: fields(of: Actor.initialState)) as Actor.State
+        }
+        var keys = stored
+        if !keys.isEmpty, version != .null { keys[versionKey] = version }
+        return try StoredState(keys, of: code, newerVersions: []).value
     }
 
     /// The keys with all defaults, if another turn or another process might draw other ones.

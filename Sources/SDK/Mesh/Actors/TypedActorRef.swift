@@ -54,14 +54,20 @@ public struct TypedActorRef<Actor: ActorInterface>: Sendable {
 
     /// The current state and later ones, which may skip some. `initialState` supplies the fields that are not stored.
     public func watch<State: Codable & Sendable>(initialState: State) -> StateSequence<State> {
-        StateSequence(path: self.path, client: self.client, initialState: initialState)
+        StateSequence(path: self.path, client: self.client) { keys, _ in
+            try decodeState(keys, over: fields(of: initialState)) as State
+        }
     }
 
-    /// The current state and later ones, which may skip some. A state that needs migrating throws `unmigrated_state`.
-    public func watch() -> StateSequence<Actor.State> where Actor: TypedActor {
-        var states = self.watch(initialState: Actor.initialState)
-        states.check = { [path] in try StoredState<Actor>.checkIsMigrated($0, version: $1, at: path) }
-        return states
+    /// The current state and later ones, which may skip some.
+    ///
+    /// A state of an older version passes through the migration of `code`, and stays stored as it is. Any other state
+    /// that needs migrating throws `unmigrated_state`.
+    public func watch(migratedBy code: Actor? = nil) -> StateSequence<Actor.State> where Actor: TypedActor {
+        StateSequence(path: self.path, client: self.client) { [path] keys, event in
+            try StoredState<Actor>.observed(
+                keys, version: event["code_version"], among: event["versions"]?.array ?? [], at: path, migratedBy: code)
+        }
     }
 
     private func request<Call: ActorCall>(_ verb: String, _ call: Call) throws -> NodeAPI.Request {
@@ -74,8 +80,7 @@ public struct StateSequence<State: Codable & Sendable>: AsyncSequence, Sendable 
     /// Reads the states in order.
     public struct AsyncIterator: AsyncIteratorProtocol {
         fileprivate var events: ResumableEvents
-        fileprivate let initialState: State
-        fileprivate let check: @Sendable (JSONObject, _ version: ExactJSON?) throws -> Void
+        fileprivate let decode: @Sendable (JSONObject, _ event: ExactJSON) throws -> State
         fileprivate var version: String?
 
         /// Waits for a state with another version than the last.
@@ -90,22 +95,20 @@ public struct StateSequence<State: Codable & Sendable>: AsyncSequence, Sendable 
                 else {
                     throw AgentError(.invalidResponse, "the node sent an event without a state")
                 }
-                try self.check(keys, json["code_version"])
-                return try decodeState(keys, over: fields(of: self.initialState)) as State
+                return try self.decode(keys, json)
             }
         }
     }
 
     fileprivate let path: String
     fileprivate let client: NodeClient
-    fileprivate let initialState: State
-    fileprivate var check: @Sendable (JSONObject, _ version: ExactJSON?) throws -> Void = { _, _ in }
+    fileprivate let decode: @Sendable (JSONObject, _ event: ExactJSON) throws -> State
 
     /// Starts reading.
     public func makeAsyncIterator() -> AsyncIterator {
         let events = ResumableEvents(
             "/v1/watch\(self.path)", after: "", from: self.client.failover, retryTime: NodeClient.retryTime,
             outageMax: NodeClient.retryTime)
-        return AsyncIterator(events: events, initialState: self.initialState, check: self.check)
+        return AsyncIterator(events: events, decode: self.decode)
     }
 }

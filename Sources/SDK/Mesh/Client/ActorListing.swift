@@ -37,20 +37,14 @@ public struct ListedActor<Actor: TypedActor>: Sendable {
     fileprivate let versions: [ExactJSON]
 
     /// Its state. One that needs migrating throws `unmigrated_state`.
-    public var state: Actor.State {
-        get throws {
-            try StoredState<Actor>.checkIsMigrated(self.stored, version: self.version, at: self.actor.path)
-            return try decodeState(self.stored, over: fields(of: Actor.initialState)) as Actor.State
-        }
-    }
+    public var state: Actor.State { get throws { try self.observed(by: nil) } }
 
     /// Its state after the migration of `code`, if an older version has stored it. The stored state stays as it is.
-    public func state(migratedBy code: Actor) throws -> Actor.State {
-        let older = self.versions.firstIndex(of: .string(Actor.version)).map { self.versions[..<$0] } ?? []
-        guard self.version == .null || older.contains(self.version) else { return try self.state }
-        var keys = self.stored
-        if !keys.isEmpty, self.version != .null { keys[versionKey] = self.version }
-        return try StoredState(keys, of: code, newerVersions: []).value
+    public func state(migratedBy code: Actor) throws -> Actor.State { try self.observed(by: code) }
+
+    private func observed(by code: Actor?) throws -> Actor.State {
+        try StoredState<Actor>.observed(
+            self.stored, version: self.version, among: self.versions, at: self.actor.path, migratedBy: code)
     }
 }
 
