@@ -135,7 +135,7 @@ class MeshLogs(Logs):
         program = [f"{os.environ['MESHNODE_TYPESCRIPT']}/bin/node", str(Path(__file__).with_name("table_actors.ts"))]
         result = await asyncio.to_thread(
             subprocess.run,
-            [*program, "list", f"http://{node.addresses['http']}"],
+            [*program, "list", node.addresses["http"]],
             capture_output=True,
             env=os.environ | {"MESHNODE_API_KEY": key},
             timeout=EXPORT_SECONDS,

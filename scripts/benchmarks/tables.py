@@ -153,11 +153,11 @@ async def restart(systems: Sequence[MeshLogs], options: argparse.Namespace) -> l
         for node in nodes:
             node.kill()
         for node, known in zip(nodes, addresses, strict=True):
-            node.flags = [known["http"] if flag.endswith(":0") else flag for flag in node.flags]
+            node.flags = ["--http", known["http"].removeprefix("http://")]
             node.start("--bind", known["advertise"], wait=False)
         for node in nodes:
             await asyncio.to_thread(node.wait_ready)
-        await asyncio.to_thread(nodes[0].mesh.wait_settled)
+        await asyncio.to_thread(nodes[0].mesh.wait_replicas)
         for logs in systems:
             processes = [logs.worker, *(node.process.pid for node in nodes)]
             for log in warm:
