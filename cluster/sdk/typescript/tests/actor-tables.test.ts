@@ -146,7 +146,18 @@ test("a row of another version is migrated, used as it is, or waited for", async
   const { act } = activate(({ key }) => ({ rows: [{ key, ...rows[key] }] }));
   assert.deepEqual(await act((ctx) => ctx.tables.lines.get(0)), { id: "m", reply: { text: "old" } });
   const edit = await act(async ({ tables: { lines } }) => lines.put(1, { ...(await lines.get(1)), text: "b" }));
-  assert.deepEqual(edit.rows[0].value, { text: "b", color: "red" });
+  assert.deepEqual(edit.rows, [{ table: "lines", key: 1, value: { text: "b", color: "red" }, version: "3" }]);
+  const move = await act(async ({ tables: { lines } }) => {
+    lines.put(9, { ...(await lines.get(1)) });
+    lines.delete(1);
+    lines.put(1, { text: "c" });
+  });
+  assert.deepEqual(move.rows, [
+    { table: "lines", key: 9, value: { text: "new", color: "red" }, version: "3" },
+    { table: "lines", key: 1, value: { text: "c" }, version: "2" },
+  ]);
+  const rebuilt = await act(async ({ tables: { lines } }) => lines.put(1, { text: (await lines.get(1)).text }));
+  assert.match(rebuilt.error.message, /does not know: color/);
   assert.equal((await act((ctx) => ctx.tables.lines.get(2).catch(() => null))).error.code, "newer_state");
   assert.match((await act((ctx) => ctx.tables.lines.get(3))).error.message, /the row 3 .* \/text/);
 });

@@ -13,9 +13,13 @@ public struct TableRows<Key: TableKey, Value: Codable & Sendable>: Sendable {
     let turn: TurnRows
 
     /// Writes a row, in place of any with this key.
+    ///
+    /// A row that this turn has read keeps the fields that `Value` does not know, and the mark of a newer version.
+    /// Delete it first to drop them.
     public func put(_ key: Key, _ value: Value) throws {
         let key = try self.json(of: key)
-        self.turn.write(key, try ExactJSON(value, as: "a row of '\(self.table.name)'"), in: self.table.name)
+        let json = try ExactJSON(value, as: "a row of '\(self.table.name)'")
+        self.turn.write(key, try self.withUnknownKeys(json, at: key), in: self.table.name)
     }
 
     /// Deletes a row, if there is one with this key.
@@ -102,20 +106,38 @@ public struct TableRows<Key: TableKey, Value: Codable & Sendable>: Sendable {
     }
 
     /// A row follows the rules of a state's version.
-    private func value(of row: ExactJSON) throws -> Value {
+    func value(of row: ExactJSON) throws -> Value {
         var json = row["value"] ?? .null
         let found = row["version"]?.string
         do { try self.turn.newerVersions.check(version: found, of: self.name(of: row), own: self.turn.version) } catch {
             throw self.turn.link.postponing(error)
         }
-        if let migrate = self.table.migrate, found ?? "" != self.turn.version,
-            !self.turn.newerVersions.all.contains(found ?? "")
-        {
+        let isNewer = self.turn.newerVersions.all.contains(found ?? "")
+        if let migrate = self.table.migrate, found ?? "" != self.turn.version, !isNewer {
             json = try json.migrated { try migrate(&$0, found) }
         }
+        let origin = TurnRows.Origin(value: json, newerVersion: isNewer ? found : nil)
+        self.turn.setOrigin(origin, of: row["key"] ?? .null, in: self.table.name)
         do { return try convert(json, code: .invalidValue, as: self.name(of: row)) } catch {
             throw AgentError("invalid_state", error.message, hint: "convert it in the table's migrate")
         }
+    }
+
+    private func withUnknownKeys(_ written: ExactJSON, at key: ExactJSON) throws -> ExactJSON {
+        guard let stored = self.turn.origin(of: key, in: self.table.name)?.value, let read = self.known(of: stored),
+            stored.fingerprint != read.fingerprint
+        else { return written }
+        let whole = try stored.updated(from: read, to: written, at: "\(self.table.name)[\(key.json)]")
+        // A key that changes what the type reads is a field's former name.
+        return self.known(of: whole)?.fingerprint == written.fingerprint ? whole : written
+    }
+
+    /// What this code encodes after it has decoded the JSON. Nil if that does not fit.
+    private func known(of json: ExactJSON) -> ExactJSON? {
+        do {
+            let value: Value = try convert(json, code: .invalidValue, as: "a row")
+            return try ExactJSON(value, as: "a row")
+        } catch { return nil }
     }
 
     private func name(of row: ExactJSON) -> String {

@@ -4,6 +4,13 @@ internal import Synchronization
 
 /// The rows that one turn has written, and its way to the stored ones.
 final class TurnRows: Sendable {
+    /// A row as the turn has read it, with the keys that this code does not know.
+    struct Origin: Sendable {
+        var value: ExactJSON
+        /// Nil unless a newer version has stored it.
+        var newerVersion: String?
+    }
+
     let path: String
     /// That of the actor's code, or an empty text.
     let version: String
@@ -13,6 +20,7 @@ final class TurnRows: Sendable {
     private let message: String
     /// By table, and by the JSON of the key, since `String` takes two spellings of `é` for one.
     private let pending = Mutex<[String: [[UInt8]: ExactJSON]]>([:])
+    private let origins = Mutex<[String: [[UInt8]: Origin]]>([:])
 
     init(path: String, message: String, version: String, newerVersions: NewerVersions, link: ActivationLink) {
         self.path = path
@@ -31,14 +39,24 @@ final class TurnRows: Sendable {
         self.pending.withLock { $0[table]?[JSON.encode(key)] }
     }
 
+    func origin(of key: ExactJSON, in table: String) -> Origin? {
+        self.origins.withLock { $0[table]?[JSON.encode(key)] }
+    }
+
+    func setOrigin(_ origin: Origin?, of key: ExactJSON, in table: String) {
+        self.origins.withLock { $0[table, default: [:]][JSON.encode(key)] = origin }
+    }
+
     /// Nil deletes the row.
     func write(_ key: ExactJSON, _ value: ExactJSON?, in table: String) {
         var row: Frame = ["table": .string(table), "key": key]
         if let value {
             row["value"] = value
-            if !self.version.isEmpty { row["version"] = .string(self.version) }
+            let version = self.origin(of: key, in: table)?.newerVersion ?? self.version
+            if !version.isEmpty { row["version"] = .string(version) }
         } else {
             row["delete"] = true
+            self.setOrigin(nil, of: key, in: table)
         }
         self.pending.withLock { $0[table, default: [:]][JSON.encode(key)] = .object(row) }
     }

@@ -7,6 +7,7 @@ import { checkRoom } from "./limits.ts";
 import type { Reads, StoredRow } from "./reads.ts";
 import { checkedKey, InvalidKey, keyProblem, type RowKey } from "./row-keys.ts";
 import type { ListOptions, Table, TableDefinition } from "./table.ts";
+import { markOf, type Origin } from "./unknown-keys.ts";
 
 /** What a table needs of its turn. */
 export interface RowsHost {
@@ -33,7 +34,14 @@ interface Held {
   readonly step: number;
 }
 
+/** A row that a newer version has stored. A `put` keeps that version, and the keys that this code does not know. */
+interface Newer {
+  readonly version: string;
+  readonly origin: Origin | undefined;
+}
+
 interface Put extends Held {
+  readonly newer: Newer | undefined;
   /** The JSON to store, once it is needed. */
   json?: Promise<unknown>;
 }
@@ -54,6 +62,10 @@ export class Rows implements Table {
   readonly #writes = new Map<string, Write>();
   /** By their objects. One that is put again takes the place of its earlier entry, whose row keeps its copy. */
   readonly #held = new Map<unknown, Held>();
+  /** Those that the turn has read, by the JSON of their keys. */
+  readonly #newerByKey = new Map<string, Newer>();
+  /** The same by their objects, and by their origins, which copies share. */
+  readonly #newerByValue = new Map<unknown, Newer>();
   #steps = 0;
 
   constructor(name: string, table: TableDefinition, host: RowsHost) {
@@ -85,12 +97,15 @@ export class Rows implements Table {
   put(givenKey: unknown, given: unknown): void {
     const key = this.#key(givenKey, "put");
     if (given === undefined) throw new TypeError(`${this.#what(key)} cannot be undefined; use null, or delete the row`);
-    const put = this.#hold(key, given);
+    const newer = this.#newerByValue.get(markOf(given) ?? given) ?? this.#newerByKey.get(JSON.stringify(key));
+    const put = { ...this.#hold(key, given), newer };
     this.#write({ key, step: put.step, put });
   }
 
   delete(given: unknown): void {
-    this.#write({ key: this.#key(given, "delete"), step: ++this.#steps });
+    const key = this.#key(given, "delete");
+    this.#write({ key, step: ++this.#steps });
+    this.#newerByKey.delete(JSON.stringify(key));
   }
 
   /** @internal */
@@ -100,8 +115,9 @@ export class Rows implements Table {
 
   /** @internal The writes so far, as the node gets them. */
   async pending(): Promise<object[]> {
-    const [table, { version }, rows] = [this.#name, this.#host, [] as object[]];
+    const [table, rows] = [this.#name, [] as object[]];
     for (const { key, put } of [...this.#writes.values()]) {
+      const version = put?.newer?.version ?? this.#host.version;
       rows.push(put ? { table, key, value: await this.#json(put), version } : { table, key, delete: true });
     }
     return rows;
@@ -116,8 +132,10 @@ export class Rows implements Table {
 
   async #get(key: RowKey): Promise<unknown> {
     const write = this.#writes.get(JSON.stringify(key));
-    if (write)
-      return write.put && this.#handOut(key, await this.#table.read(await this.#json(write.put), this.#what(key)));
+    if (write) {
+      const { put } = write;
+      return put && this.#handOut(key, await this.#read(key, await this.#json(put), put.newer?.version));
+    }
     const { rows: [row] = [] } = await this.#host.reads().request({ table: this.#name, key });
     return row && this.#handOut(key, await this.#value(row));
   }
@@ -148,7 +166,8 @@ export class Rows implements Table {
 
   async #value({ key, value, version: storedBy }: StoredRow): Promise<unknown> {
     const [what, from, { migrate }] = [this.#what(key), storedBy ?? undefined, this.#table];
-    const isOlder = from !== this.#host.version && !this.#host.isNewer(from, what);
+    const isNewer = from !== this.#host.version && this.#host.isNewer(from, what);
+    const isOlder = from !== this.#host.version && !isNewer;
     const problem = keyProblem(this.#table.key, key);
     if (problem) throw sdkError(CODE, `the key of ${what} ${problem}; for other keys, add a table with another name`);
     if (isOlder && migrate) {
@@ -156,10 +175,10 @@ export class Rows implements Table {
       const result = `${what} after \`migrate\``;
       if (migrated === undefined) throw sdkError(CODE, `${result} is undefined; return the converted value`);
       checkJson(migrated, result, CODE);
-      return await this.#table.read(migrated, result);
+      return (await this.#table.read(migrated, result)).value;
     }
     try {
-      return await this.#table.read(value, what);
+      return await this.#read(key, value, isNewer ? from : undefined);
     } catch (cause) {
       if (!(cause instanceof MeshError)) throw cause;
       const hint = "give the actor a new `version`, and the table a `migrate` that converts the row";
@@ -167,11 +186,20 @@ export class Rows implements Table {
     }
   }
 
+  async #read(key: RowKey, stored: unknown, newerVersion: string | undefined): Promise<unknown> {
+    const { value, origin } = await this.#table.read(stored, this.#what(key));
+    if (newerVersion === undefined) return value;
+    const newer = { version: newerVersion, origin };
+    this.#newerByKey.set(JSON.stringify(key), newer);
+    if (typeof value === "object" && value !== null) this.#newerByValue.set(markOf(value) ?? value, newer);
+    return value;
+  }
+
   #json(put: Put): Promise<unknown> {
     // Only JSON has a copy.
     if (!put.isJson) this.#checkSame(put);
     const value = put.isJson ? JSON.parse(put.fingerprint) : put.given;
-    put.json ??= this.#table.write(value, put.given, this.#what(put.key));
+    put.json ??= this.#table.write(value, put.given, this.#what(put.key), put.newer?.origin);
     return put.json;
   }
 

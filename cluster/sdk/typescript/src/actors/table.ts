@@ -97,21 +97,24 @@ export class TableDefinition {
   }
 
   /** The value for stored JSON. Keys that the schema hides stay with its objects, so that a `put` keeps them. */
-  async read(stored: unknown, what: string): Promise<unknown> {
+  async read(stored: unknown, what: string): Promise<{ value: unknown; origin: Origin | undefined }> {
     const value = await this.#parse(exact(stored, what, CODE), what, true);
     const origin = originOf(stored, isJson(value) ? value : this.#formOf(value));
     if (origin) {
       this.#hasHiddenKeys = true;
       mark(value, origin);
     }
-    return value;
+    return { value, origin };
   }
 
-  /** The JSON from which `read` gives an equal value. `original` is the object of which `value` is a copy. */
-  async write(value: unknown, original: unknown, what: string): Promise<unknown> {
+  /**
+   * The JSON from which `read` gives an equal value. `original` is the object of which `value` is a copy.
+   * It throws if the value would drop the hidden keys of `kept`.
+   */
+  async write(value: unknown, original: unknown, what: string, kept = NOTHING_HIDDEN): Promise<unknown> {
     const written = await write(value, this.#forms, (json) => this.#parse(json, what, false), what, CODE);
     if (!this.#hasHiddenKeys) return written.json;
-    const whole = restore(written, original, NOTHING_HIDDEN, () => true, what);
+    const whole = restore(written, original, kept, () => true, what);
     // A hidden key that changes what the schema reads is a field's former name.
     return difference(written.back, await this.#parse(whole, what, true)) ? written.json : whole;
   }

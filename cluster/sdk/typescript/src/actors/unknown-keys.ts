@@ -54,7 +54,7 @@ export function mark(value: unknown, origin: Origin, isItem = false): void {
   for (const [key, part] of origin.parts) mark(own(parts, key), part, typeof key === "number");
 }
 
-const markOf = (value: unknown): Origin | undefined =>
+export const markOf = (value: unknown): Origin | undefined =>
   isObject(value) ? (Reflect.get(value, ORIGIN) ?? instanceOrigins.get(value)) : undefined;
 
 /** The parts of a value, by the keys that they have in its JSON. */
