@@ -185,6 +185,7 @@ struct StateExportCommand: DataDirectoryCommand {
             var exporter = ActorExporter(node, self.output)
             defer { exporter.flush() }
             if let prefix = self.actors.prefix {
+                try await self.actors.refuseSystemActors(at: node)
                 try await exporter.export(prefix: prefix)
             } else {
                 for path in try await self.actors.resolve(at: node) { try await exporter.export(path) }
@@ -238,7 +239,17 @@ struct ActorSelection: ParsableArguments {
 
     func resolve(at node: NodeAPI) async throws -> [String] {
         guard let prefix = self.prefix else { return try self.paths.map { try ActorPath(argument: $0).description } }
+        try await self.refuseSystemActors(at: node)
         return try await node.storedActors(prefix: prefix).map(\.path).sorted()
+    }
+
+    /// Listings leave system actors out, so their prefix would select nothing. Only the node can tell their kinds from
+    /// the built-in ones, and it refuses to read any path of such a kind.
+    func refuseSystemActors(at node: NodeAPI) async throws {
+        let segments = (self.prefix ?? "").split(separator: "/")
+        guard segments.count >= 2, let path = try? ActorPath("/\(segments[0])/\(segments[1])/KEY"), path.isReserved
+        else { return }
+        _ = try await node.records(of: path.description, after: nil)
     }
 }
 

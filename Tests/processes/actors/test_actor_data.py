@@ -131,6 +131,12 @@ class ActorData(AccessCase):
         self.assertEqual(self.succeed(self.load(copy)).stdout, "0 actors imported, 3 already present\n")
         self.assertIn(DIGITS.encode(), self.node.request("GET", "/v1/states?pattern=/desks/in/a").body)
 
+    def test_a_prefix_selects_built_in_actors_and_no_system_actors(self) -> None:
+        self.request("POST", "/v1/call/meshnode/counter/exported", {"add": 1})
+        self.assertIn("/meshnode/counter/exported", self.export("--prefix", "/meshnode/counter/"))
+        for command in "export", "delete":
+            self.refuse(self.node.command("state", command, "--prefix", "/meshnode/run/"), 1, "system actor")
+
     def test_an_imported_timer_fires(self) -> None:
         timer = {"path": "/desks/due/a", "type": "timer", "name": "a", "due_ms": 1, "body": {"$method": "add"}}
         self.succeed(self.load(lines([*desk("/desks/due/a", 4), timer])))
