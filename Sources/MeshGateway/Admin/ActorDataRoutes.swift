@@ -46,7 +46,7 @@ package struct ActorDataRoutes: RouteGroup {
                     .invalidArgument, "the body must be a list of at most \(ImportResult.piecesMax) actors",
                     hint: #"send [{"path": "/carts/ann", "records": [...]}]"#)
             }
-            return .json(try await self.data.importActors(pieces.map { Array(request.body[$0]) }))
+            return .json(try await self.importActors(pieces.map { Array(request.body[$0]) }))
         }
     }
 
@@ -56,6 +56,46 @@ package struct ActorDataRoutes: RouteGroup {
         Response(
             status: .ok, headers: [.contentType: "application/json"],
             body: ResponseBody(byteBuffer: ByteBuffer(bytes: json)))
+    }
+
+    /// A leader does not know the types of tables, so keys are checked here.
+    private func importActors(_ pieces: [[UInt8]]) async throws -> ImportResult {
+        var (places, refused) = ([Int](), [ImportResult.Refused]())
+        for (index, piece) in pieces.enumerated() {
+            if let reason = self.wrongKey(in: piece) {
+                refused.append(ImportResult.Refused(index: index, reason: reason))
+            } else {
+                places.append(index)
+            }
+        }
+        var result = try await self.data.importActors(places.map { pieces[$0] })
+        refused += result.refused.map { ImportResult.Refused(index: places[$0.index], reason: $0.reason) }
+        result.present = result.present.map { places[$0] }
+        result.refused = refused.sorted { $0.index < $1.index }
+        return result
+    }
+
+    /// Names a row whose key does not have its table's declared type. The leader reports all other mistakes.
+    private func wrongKey(in piece: [UInt8]) -> String? {
+        func text(_ range: Range<Int>?, in json: [UInt8]) -> String? {
+            range.flatMap { try? JSON.decode(String.self, from: json[$0]) }
+        }
+        guard let members = jsonMembers(of: piece), let name = text(members["path"], in: piece),
+            let path = try? ActorPath(name), let definition = self.mesh.allDefinitions.resolve(path)?.definition,
+            let tables = self.hub.spec(of: definition)?.contract?.tables,
+            let list = members["records"].map({ Array(piece[$0]) })
+        else { return nil }
+        for range in jsonElements(of: list) ?? [] {
+            let record = Array(list[range])
+            guard let fields = jsonMembers(of: record), let table = text(fields["table"], in: record),
+                let type = tables.first(where: { $0.name == table }).flatMap({ TableKey($0.key) }),
+                let key = fields["key"]
+            else { continue }
+            do { _ = try type.key(from: Array(record[key])) } catch {
+                return "in the table \(table), \(error.description)"
+            }
+        }
+        return nil
     }
 
     private func states(_ request: RoutedRequest) async throws -> Response {

@@ -73,6 +73,17 @@ class Tables(MeshCase):
         self.assertEqual(response.status, 200, response.body)
         return response.json
 
+    def test_an_import_refuses_a_key_of_another_type(self):
+        self.beta.wait_until("the gate is open", lambda: self.beta.request("GET", "/v1/exists/books/x").status == 200)
+        rows = {"/books/wrong": "1", "/books/right": 1, "/nothing/a": 1}
+        pieces = [
+            {"path": path, "records": [{"type": "row", "table": "pages", "key": key, "value": "a"}]}
+            for path, key in rows.items()
+        ]
+        refused = self.beta.request("POST", "/v1/import", json.dumps(pieces)).json["refused"]
+        self.assertEqual([each["index"] for each in refused], [0, 2])
+        self.assertIn("does not have the table's type, integer", refused[0]["reason"])
+
     def test_lists_agree_with_a_model(self):
         chance = random.Random(1)
         for path in self.books():
