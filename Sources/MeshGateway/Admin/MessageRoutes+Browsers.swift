@@ -36,7 +36,7 @@ extension RoutedRequest {
 
 extension MeshError {
     /// Messages name nodes, workers and code, and may quote the fault of another caller's message.
-    fileprivate var forBrowser: MeshError {
+    var forBrowser: MeshError {
         guard self.cause?.isRefusal != true else { return self }
         let message =
             switch self.code {

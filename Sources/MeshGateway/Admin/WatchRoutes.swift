@@ -39,7 +39,7 @@ package struct WatchRoutes: RouteGroup {
     package func register(in routes: inout Routes) {
         routes.add(.get, "/v1/watch/**", label: "watch", teams: .ownActor, access: .work) { request in
             let (path, caller) = (try ActorPath(request["**"]), request.caller)
-            try self.check(caller, mayWatch: path)
+            try await request.hidingFaults { try self.check(caller, mayWatch: path) }
             let usersPlace = try self.usersPlaces.take(for: caller, limit: Self.usersWatchesMax)
             guard let place = self.places.take() else {
                 throw MeshError(
@@ -67,7 +67,8 @@ package struct WatchRoutes: RouteGroup {
                 failures = 0
             } catch is MeshError { failures += 1 }
             do { try self.check(caller, mayWatch: path) } catch {
-                let failure = HTTPFailure(unexpected: error)
+                let masked = caller.browser == nil ? nil : (error as? MeshError)?.forBrowser
+                let failure = HTTPFailure(unexpected: masked ?? error)
                 return try await stream.send(
                     "error", json: ["code": failure.code, "message": failure.message, "hint": failure.hint])
             }

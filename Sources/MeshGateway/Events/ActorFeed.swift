@@ -15,14 +15,15 @@ final class ActorFeeds: Sendable {
     /// - Parameter namespace: the caller's. It gets events only while `actorNamespace` is the same.
     func listen(
         to path: ActorPath, after position: EventPosition?, at outlet: EventListener.Outlet,
-        holding place: Permits.Permit,
+        holding place: Permits.Permit, isBrowser: Bool,
         namespace: String?, actorNamespace: @escaping @Sendable () -> String?
     ) -> EventListener {
         self.feeds.withLock { feeds in
             let feed = feeds[path] ?? ActorFeed(of: path, in: self)
             if feeds.updateValue(feed, forKey: path) == nil { self.source.follow(path) { feed.step(.news($0)) } }
             let listener = feed.add(on: outlet.loop, actorNamespace: actorNamespace) {
-                EventListener(of: feed, in: $0, namespace: namespace, outlet: outlet, place: place)
+                EventListener(
+                    of: feed, in: $0, namespace: namespace, isBrowser: isBrowser, outlet: outlet, place: place)
             }
             feed.step(.attach(listener, after: position))
             return listener
@@ -90,7 +91,7 @@ final class ActorFeed: Sendable {
     private func fail(_ error: MeshError) {
         self.feeds.drop(self) {
             let groups = self.state.withLock { exchange(&$0, with: State(follower: nil)).groups }
-            for group in groups { group.post(.end(EventPiece.pieces(of: error))) }
+            for group in groups { group.post(.end(error)) }
             return true
         }
     }

@@ -50,16 +50,21 @@ final class EventListener: Sendable {
     let group: ListenerGroup
     /// The caller's, if it is limited to one.
     let namespace: String?
+    private let isBrowser: Bool
     private let feed: ActorFeed
     private let outlet: Outlet
     /// Is given back when the follower has dropped the listener too.
     private let place: Permits.Permit
     private let state = Mutex(State())
 
-    init(of feed: ActorFeed, in group: ListenerGroup, namespace: String?, outlet: Outlet, place: Permits.Permit) {
+    init(
+        of feed: ActorFeed, in group: ListenerGroup, namespace: String?, isBrowser: Bool, outlet: Outlet,
+        place: Permits.Permit
+    ) {
         self.feed = feed
         self.group = group
         self.namespace = namespace
+        self.isBrowser = isBrowser
         self.outlet = outlet
         self.place = place
     }
@@ -78,11 +83,12 @@ final class EventListener: Sendable {
         }
     }
 
-    func end(with error: [EventPiece]) {
+    func end(with error: MeshError) {
+        let pieces = EventPiece.pieces(of: self.isBrowser ? error.forBrowser : error)
         self.update { state in
             if case .ending = state.phase { return }
             state.phase = .ending
-            self.add(error, to: &state)
+            self.add(pieces, to: &state)
         }
     }
 

@@ -27,7 +27,7 @@ package struct ListenRoutes: RouteGroup {
     package func register(in routes: inout Routes) {
         routes.add(.get, "/v1/events/**", label: "listen", teams: .ownActor, access: .work, query: ["after"]) {
             request in
-            let start = try await self.admit(request)
+            let start = try await request.hidingFaults { try await self.admit(request) }
             request.frame?.takeover = start
             let loop = request.connection?.channel.eventLoop ?? MultiThreadedEventLoopGroup.singleton.any()
             let timeout = (request.connection?.service.limits ?? HTTPGateway.Limits()).writeTimeout
@@ -48,8 +48,11 @@ package struct ListenRoutes: RouteGroup {
                 hint: "use another node, or retry later", retryAfter: .seconds(5))
         }
         let (namespace, namespaces) = (request.caller.namespace, request.policy.namespaces)
+        let isBrowser = request.caller.browser != nil
         return { [feeds] outlet in
-            feeds.listen(to: path, after: position, at: outlet, holding: place, namespace: namespace) {
+            feeds.listen(
+                to: path, after: position, at: outlet, holding: place, isBrowser: isBrowser, namespace: namespace
+            ) {
                 namespaces?.namespace(ofActor: path)
             }
         }

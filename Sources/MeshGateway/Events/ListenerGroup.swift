@@ -10,7 +10,7 @@ final class ListenerGroup: Sendable {
     enum Order: Sendable {
         case broadcast(EventPiece)
         case tell(EventListener, [EventPiece], resumeAfter: EventPosition?)
-        case end([EventPiece])
+        case end(MeshError)
     }
 
     private struct State {
@@ -51,8 +51,7 @@ final class ListenerGroup: Sendable {
         let namespace = self.actorNamespace()
         func admits(_ listener: EventListener) -> Bool {
             guard let own = listener.namespace, own != namespace else { return true }
-            listener.end(
-                with: EventPiece.pieces(of: MeshError(.notFound, "the namespace \(own) no longer has this actor")))
+            listener.end(with: MeshError(.notFound, "the namespace \(own) no longer has this actor"))
             return false
         }
         var pieces: [EventPiece] = []
