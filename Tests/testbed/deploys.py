@@ -35,6 +35,11 @@ TEMPLATES = {
         "cart.py:def total",
     ),
     "actors": ("""meshnode call /stock/tea --method restock --data '{"count": 5}'""", r"(?m)^5$"),
+    "desk": (
+        """meshnode call /conversations/ann --method post --data '{"text": "Hello?"}'; """
+        "meshnode call /conversations/ann --method page",
+        r"Hello\?",
+    ),
 }
 
 

@@ -43,6 +43,9 @@ class Templates(MeshCase):
     def test_actors(self):
         self.check("actors")
 
+    def test_desk(self):
+        self.check("desk")
+
     def test_chat(self):
         self.check("chat")
 

@@ -166,3 +166,22 @@ test("a store loads, follows, continues, and loads again after a gap", async () 
   assert.equal(await follow("c", "d", "abcd"), 1);
   assert.equal(await follow("efghi", "j", "abcdefghij"), 2);
 });
+
+test("a store says why it is still loading, and keeps trying", async () => {
+  const chat = mesh.actor(room, "store", "late");
+  let through = new Client({ url: "unix:/nonexistent/api.sock" }).actor(room, "store", "late");
+  const store = new ActorStore(mesh, chat, { load: (options) => through.page({}, options), reduce: (lines) => lines });
+  const leave = store.subscribe(() => {});
+  await until("it has an error", () => store.getSnapshot().error !== undefined);
+  assert.equal(store.getSnapshot().status, "loading");
+  assert.match(String(store.getSnapshot().error), /nonexistent/);
+  through = chat;
+  await until("it has loaded", () => store.getSnapshot().status === "ready");
+  leave();
+  assert.deepEqual(store.getSnapshot(), { status: "ready", value: [] });
+});
+
+test("a token's promise is refused with the fix", () => {
+  const token = Promise.resolve("secret") as never;
+  assert.throws(() => new Client({ url: "http://127.0.0.1:7950", token }), /pass the function, not its promise/);
+});

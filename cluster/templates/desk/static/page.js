@@ -11,7 +11,7 @@ const $ = (id) => document.getElementById(id);
 const element = (tag, properties) => Object.assign(document.createElement(tag), properties);
 
 function showError(error) {
-  $("error").textContent = error.message;
+  $("error").textContent = error.hint ? `${error.message}; ${error.hint}` : error.message;
 }
 
 /** Makes an event handler that shows the action's error. */
@@ -33,9 +33,12 @@ async function signIn() {
 
 /** Shows a store's value after each change. Returns a function that stops. */
 function follow(store, show) {
+  let hasError = false;
   return store.subscribe(() => {
     const { status, value, error } = store.getSnapshot();
-    if (status === "failed") showError(error);
+    if (error) showError(error);
+    else if (hasError) $("error").textContent = "";
+    hasError = Boolean(error);
     if (status === "ready") show(value);
   });
 }
@@ -105,9 +108,12 @@ function openConversation(client, customer, role) {
   $("refund").onsubmit = handler(() => chat.request_refund({ amount: $("amount").valueAsNumber }, PATIENT));
   $("draft").onclick = handler(async () => {
     const run = client.run(await chat.draft());
-    const write = (text) => closed.signal.aborted || Object.assign($("text"), { value: text });
     let draft = "";
-    for await (const chunk of run.stream({ onReset: () => (draft = "") })) write((draft += chunk));
+    for await (const chunk of run.stream({ onReset: () => (draft = "") })) {
+      if (closed.signal.aborted) return; // The field now belongs to another conversation.
+      draft += chunk;
+      $("text").value = draft;
+    }
   });
 
   const unsubscribe = follow(store, show);

@@ -63,9 +63,12 @@ def checking_awaits() -> Iterator[None]:
         yield
         for place in (place for coroutine, place in made if _is_waiting(coroutine)):
             raise TypeError(f"{place} was not awaited, so it did nothing; put `await` before it, in an `async def`")
-    except TypeError as error:
+    except (TypeError, AttributeError) as error:
         if hint := await_hint(error):
             raise TypeError(f"{error}; {hint}") from error
+        waiting = [place for coroutine, place in made if _is_waiting(coroutine)]
+        if waiting and "'coroutine'" in str(error):
+            raise TypeError(f"{error}; put `await` before {waiting[-1]}") from error
         raise
     finally:
         _made.reset(token)

@@ -15,9 +15,12 @@ export interface ActorStoreOptions<Value> {
   reduce(value: Value, event: ActorEvent): Value;
 }
 
-/** While the store loads again after a gap, and after a failure, `value` is the last one that it had. */
+/**
+ * While the store loads again after a gap, and after a failure, `value` is the last one that it had. While it loads,
+ * `error` says why the latest try has not reached the actor. The store keeps trying.
+ */
 export type Snapshot<Value> =
-  | { readonly status: "loading"; readonly value?: Value; readonly error?: undefined }
+  | { readonly status: "loading"; readonly value?: Value; readonly error?: unknown }
   | { readonly status: "ready"; readonly value: Value; readonly error?: undefined }
   | { readonly status: "failed"; readonly value?: Value; readonly error: unknown };
 
@@ -96,6 +99,7 @@ export class ActorStore<Value> {
         if (code !== "timeout" && code !== "connection_failed") {
           return this.#show({ status: "failed", value: this.#snapshot.value, error });
         }
+        this.#show({ status: "loading", value: this.#snapshot.value, error });
         await new Deadline("the pause", { signal }).sleep(PAUSE_MS);
       }
     }
