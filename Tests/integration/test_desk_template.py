@@ -72,7 +72,7 @@ class DeskTemplate(MeshCase):
         with (log := self.mesh.folder / "backend.log").open("wb") as output:
             options = {"stdout": output, "stderr": output, "cwd": project, "env": environment}
             self.mesh.spawned.append(
-                backend := Spawned(subprocess.Popen([sys.executable, "backend.py"], **options), log)
+                backend := Spawned(subprocess.Popen([sys.executable, "server.py"], **options), log)
             )
         wait_until("the backend listens", lambda: re.search(r"staff: .*\n", backend.text()))
         return dict(re.findall(r"(?m)^(customer|staff): (.*)", backend.text()))

@@ -95,10 +95,10 @@ static const struct { const char *name; const unsigned char *text; } files[] = {
 #embed "../../../../cluster/templates/desk/.env" suffix(,)
 0}}, {"desk/README.md", (const unsigned char[]){
 #embed "../../../../cluster/templates/desk/README.md" suffix(,)
-0}}, {"desk/backend.py", (const unsigned char[]){
-#embed "../../../../cluster/templates/desk/backend.py" suffix(,)
 0}}, {"desk/desk.py", (const unsigned char[]){
 #embed "../../../../cluster/templates/desk/desk.py" suffix(,)
+0}}, {"desk/server.py", (const unsigned char[]){
+#embed "../../../../cluster/templates/desk/server.py" suffix(,)
 0}}, {"desk/static/index.html", (const unsigned char[]){
 #embed "../../../../cluster/templates/desk/static/index.html" suffix(,)
 0}}, {"desk/static/meshnode.js", (const unsigned char[]){
