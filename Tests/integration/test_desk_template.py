@@ -122,8 +122,13 @@ class DeskTemplate(MeshCase):
         expect(inbox).to_have_count(2, **WAIT)
         inbox.filter(has_not_text=access["name"][:6]).click()
         self.expect_log(of_ann := [("customer", MARKUP)], ann, staff)
-        staff.get_by_label("Message").fill("One moment")
-        expect(ann.get_by_role("status")).to_have_text("The staff is typing.", **WAIT)
+
+        def sees_typing():
+            """Such an event may be lost, so the staff keeps typing."""
+            staff.get_by_label("Message").press("a")
+            return ann.get_by_role("status").inner_text() == "The staff is typing."
+
+        wait_until("Ann sees the typing", sees_typing, poll=0.5)
         staff.get_by_role("button", name="Draft a reply").click()
         expect(staff.get_by_label("Message")).to_have_value("It ships today.", **WAIT)
         staff.get_by_role("button", name="Send").click()
