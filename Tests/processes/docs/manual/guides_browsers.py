@@ -2,12 +2,12 @@
 
 import os
 
-from meshnode import Client, MeshError
+from meshnode import Mesh, MeshError
 
 
 async def check():
     url, chat = os.environ["OPENAI_BASE_URL"].removesuffix("/v1"), Conversation.at("ann")
-    async with Client(url, token=await token_for("customer", "ann")) as ann:
+    async with Mesh(url, token=await token_for("customer", "ann")) as ann:
         await ann.ask(chat.post("Hello"))
         assert await ann.ask(chat.history()) == ["customer: Hello"]
         try:
@@ -16,5 +16,5 @@ async def check():
             assert error.code == "staff_only"
         else:
             raise AssertionError("a customer has got a draft")
-    async with Client(url, token=await token_for("staff", "sam")) as sam:
+    async with Mesh(url, token=await token_for("staff", "sam")) as sam:
         assert "customer: Hello" in await sam.get_run(await sam.ask(chat.draft())).result()
