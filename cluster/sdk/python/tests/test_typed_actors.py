@@ -1,35 +1,20 @@
 """Typed actors in a worker, turn by turn, and the mistakes that the SDK names."""
 
 import asyncio
-import contextlib
-import contextvars
 import re
-import subprocess
-import sys
-import time
-import types
 import uuid
-from abc import ABC
 from dataclasses import dataclass, field
 from datetime import date
 from decimal import Decimal
 from pathlib import Path
-from typing import Any, ClassVar, Generic, TypeVar
-from unittest.mock import Mock
+from typing import Any
 
 import pytest
 from pydantic import BaseModel, Field, SecretStr
 
-import meshnode
-from meshnode import Actor, ActorCall, ActorContext, AgentMesh, InvalidInput, MeshError, Retry, _notices, method
-from meshnode.__main__ import _combine
+from meshnode import Actor, ActorContext, AgentMesh, MeshError, _notices, method
 from meshnode._derived_keys import digest
-from meshnode._worker import _activation
-from meshnode._worker._blocked_loop import watching_loop
-from meshnode.testing import FakeNode
 from turn_support import Account, Frame, Loose, Turns, Wallet
-
-T = TypeVar("T")
 
 
 async def error_of(action: Any, state: Any = Wallet) -> Frame:
@@ -51,115 +36,6 @@ async def error_of(action: Any, state: Any = Wallet) -> Frame:
 @pytest.fixture(autouse=True)
 def fresh_warnings() -> None:
     _notices.warn_once.cache_clear()
-
-
-def test_at_encodes_any_text_as_one_segment() -> None:
-    class Seat(Actor, path="/shows/{show}/seats/{number}"): ...
-
-    assert str(Account.at("a/b é%2F@")) == "/accounts/a%2Fb%20%C3%A9%252F%40"
-    assert str(Account.at(uuid.UUID(int=1))) == "/accounts/00000000-0000-0000-0000-000000000001"
-    assert {str(Seat.at("x", 7)), str(Seat.at("x", number=7)), str(Seat.at(number=7, show="x"))} == {"/shows/x/seats/7"}
-    for values, named in ((), {}), (("x",), {}), (("x", 1, 2), {}), (("x",), {"show": "y"}), (("x", 1), {"row": 2}):
-        with pytest.raises(TypeError, match=r"write Seat.at\(show, number\)"):
-            Seat.at(*values, **named)
-    for value, problem in (None, "not None"), ("", "must not be empty"), ("x" * 129, "at most 128 bytes"):
-        with pytest.raises((TypeError, ValueError), match=problem):
-            Account.at(value)
-
-
-async def test_a_callers_mistakes_raise_at_its_own_line(mesh: AgentMesh) -> None:
-    ann: Any = Account.at("ann")
-    with pytest.raises(TypeError, match=r"Account.credit\(\): missing a required argument: 'amount'"):
-        ann.credit()
-    with pytest.raises(InvalidInput, match="/amount: Input should be a valid integer"):
-        ann.credit("much")
-    with pytest.raises(AttributeError, match=r"Account\.refund has no @method"):
-        ann.refund(1)
-    with pytest.raises(AttributeError, match="the methods are credit, day_of"):
-        ann.debit(1)
-    with pytest.raises(TypeError, match=r"write Account.at\(...\).credit"):
-        Account.credit(1)
-    with pytest.raises(TypeError, match=r"cannot be awaited; give it to mesh\.ask"):
-        await ann.credit(1)
-    with pytest.raises(TypeError, match="is not its reply"):
-        bool(ann.credit(1))
-    with pytest.raises(TypeError, match="takes a call with its arguments"):
-        await mesh.ask(ann.credit)
-    with pytest.raises(TypeError, match="takes no message beside a call"):
-        await mesh.tell(ann.credit(1), 60)
-    with pytest.raises(ValueError, match="the name of a method"):
-        ActorCall("/accounts/ann", "pay&x=1")
-    with pytest.warns(RuntimeWarning, match="credit on /accounts/ann at .* was never sent") as caught:
-        ann.credit(1)
-    assert caught[0].filename == __file__
-
-
-def test_a_wrong_class_is_refused_where_it_is_declared(mesh: AgentMesh) -> None:
-    def declare(state: Any = Wallet, base: Any = Actor, options: Any = None, **members: Any) -> None:
-        class Base(base if state is None else base[state]): ...  # type: ignore[misc]
-
-        members = members or {"get": method(lambda self: 1)}
-        mesh.actor("/things/{id}", name=uuid.uuid4().hex, **options or {})(type("Thing", (Base,), members))
-
-    @dataclass
-    class Required:
-        owner: str
-
-    class Hidden(BaseModel):
-        token: str = Field(default="", exclude=True)
-
-    get = method(lambda self: 1)
-    mistakes: dict[str, Frame] = {
-        "Thing has no @method": {"get": lambda self: 1},
-        r"declare it as `class Thing\(Actor": {"state": None, "base": object},
-        "Thing.items would be shared": {"get": get, "items": []},
-        "Thing.ctx would hide": {"get": get, "ctx": 1},
-        "needs valid defaults, since a new actor starts with them: owner": {"state": Required},
-        "'token' of the state of Thing would not read back": {"state": Hidden},
-        "a pydantic model or a dataclass": {"state": dict[str, int]},
-        "is a hook": {"on_timer": get},
-        r"without \*args": {"get": method(lambda self, *keys: 1)},
-        "migrate would never run": {"get": get, "migrate": lambda self, state, version: state},
-        "migrate must take": {"get": get, "migrate": lambda state, version: state, "options": {"version": "2"}},
-        "__init__ must take no arguments": {"get": get, "__init__": lambda self, user: None},
-        "version of an actor is a string": {"options": {"version": 2}},
-        "at most 24 hours": {"options": {"timeout": 0}},
-        "at least 1 attempt": {"options": {"retry": 0}},
-        "takes no `on`": {"options": {"retry": Retry(on=OSError)}},
-    }
-    for problem, arguments in mistakes.items():
-        with pytest.raises((TypeError, ValueError), match=problem):
-            declare(**arguments)
-    declare(get=get, LIMITS={"a": 1})
-    with pytest.raises(ValueError, match="already has the path /accounts"):
-        mesh.actor("/other/{user}")(Account)
-
-
-def test_the_contract_has_what_the_signatures_say(mesh: AgentMesh) -> None:
-    class Stateful(Actor[T], ABC, Generic[T]):
-        cache: ClassVar[dict[str, int]] = {}
-
-    @dataclass
-    class Line:
-        count: int = 1
-
-    @mesh.actor("/carts/{user}", version="2", timeout=1.5, retry=Retry(4, 1, max_delay=9), watchable=True)
-    class Cart(Stateful[Line]):
-        """A cart."""
-
-        @method
-        async def add(self, line: "Line", json: int = Field(default=2, gt=0)) -> "Line":
-            """Adds a line."""
-            return line
-
-    contract = mesh._actors["cart"].contract
-    (add,) = contract["methods"]
-    assert (contract["description"], contract["version"], contract["timeout_ms"]) == ("A cart.", "2", 1500)
-    assert contract["retry"] == {"attempts": 4, "first_ms": 1000, "max_ms": 9000, "factor": 2}
-    assert (contract["watchable"], list(contract["state_schema"]["properties"])) == (True, ["count"])
-    assert (add["name"], add["description"], add["output_schema"]["title"]) == ("add", "Adds a line.", "Line")
-    assert add["input_schema"]["required"] == ["line"]
-    assert add["input_schema"]["x-declared"]["properties"]["json"]["exclusiveMinimum"] == 0
 
 
 async def test_state_keeps_its_types_and_is_written_only_after_a_change() -> None:
@@ -491,131 +367,3 @@ async def test_a_class_without_methods_loses_nothing_in_silence() -> None:
     assert "error" not in await turns.turn("text", "reply")
     for kind in ("failure", "timer"):
         assert f"has no method on_{kind}" in (await turns.turn("text", kind))["error"]["message"]
-
-
-async def test_a_turn_that_ignores_its_cancel_does_not_keep_the_activation(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_activation, "_CANCEL_SECONDS", 0.01)
-    began, released = asyncio.Event(), asyncio.Event()
-
-    class Stubborn(Actor):
-        @method
-        async def hang(self) -> None:
-            began.set()
-            while not released.is_set():
-                with contextlib.suppress(asyncio.CancelledError):
-                    await released.wait()
-
-    turns = Turns(Stubborn)
-    turns.begin({"$method": "hang"})
-    await began.wait()
-    turns.activation.stop()
-    await turns.ended.wait()
-    released.set()
-    await turns.activation._task
-    assert [turns.frames.get_nowait()["type"] for _ in range(turns.frames.qsize())] == ["stopped"]
-
-
-def test_a_hung_thread_does_not_keep_the_process() -> None:
-    program = (
-        "import asyncio, threading; from meshnode._threads import invoke_abandonable as invoke\n"
-        "async def main(): await asyncio.wait([asyncio.create_task(invoke(threading.Event().wait))], timeout=0.01)\n"
-        "asyncio.run(main())"
-    )
-    subprocess.run([sys.executable, "-c", program], cwd=Path(meshnode.__file__).parents[1], timeout=60, check=True)
-
-
-async def test_the_line_that_blocks_the_loop_is_logged(caplog: pytest.LogCaptureFixture) -> None:
-    def block() -> None:
-        end = time.monotonic() + 30
-        while "blocked the event loop" not in caplog.text and time.monotonic() < end:
-            time.sleep(0.02)
-
-    with watching_loop():
-        line = block() or sys._getframe().f_lineno  # type: ignore[func-returns-value]
-    assert f"{__file__}:{line} has blocked the event loop" in caplog.text
-
-
-async def test_many_short_calls_that_delay_the_loop_are_not_blamed(caplog: pytest.LogCaptureFixture) -> None:
-    async def short() -> None:
-        time.sleep(0.01)
-
-    with watching_loop():
-        await asyncio.gather(*(short() for _ in range(160)))
-    assert "blocked the event loop" not in caplog.text
-
-
-async def test_an_idle_actor_among_many_has_no_task_and_loses_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_activation, "_IDLE_TASKS_MAX", 0)
-    seen = contextvars.ContextVar("seen", default=0)
-
-    class Counting(Account):
-        cached = 0
-
-        @method
-        async def count(self) -> int:
-            self.cached += 10
-            seen.set(seen.get() + 1)
-            return self.cached + seen.get()
-
-    before, turns = asyncio.all_tasks(), Turns(Counting)
-    assert [(await turns.call("count"))["reply"] for _ in range(2)] == [11, 22]
-    assert asyncio.all_tasks() == before
-    turns.activation.stop()
-    assert turns.ended.is_set() and turns.frames.get_nowait()["type"] == "stopped"
-
-
-async def test_a_turn_starts_from_the_state_that_the_one_before_has_read_back(monkeypatch: pytest.MonkeyPatch) -> None:
-    class Rows(BaseModel):
-        rows: list[int] = []
-
-    class Table(Actor[Rows]):
-        @method
-        async def add(self, fails: bool = False) -> list[int]:
-            self.state.rows.append(len(self.state.rows))
-            if fails:
-                raise MeshError("refused", "it fails")
-            return self.state.rows
-
-    turns, model = Turns(Table), Table._actor_class.model
-    await turns.call("add")
-    await turns.call("add")
-    monkeypatch.setattr(model, "parse", parse := Mock(wraps=model.parse))
-    assert (await turns.call("add"))["reply"] == [0, 1, 2] and parse.call_count == 1
-    await turns.call("add", fails=True)
-    assert (await turns.call("add"))["reply"] == [0, 1, 2, 3]
-
-
-async def test_a_turn_is_the_parent_of_the_users_spans() -> None:
-    trace = pytest.importorskip("opentelemetry.trace")
-
-    class Traced(Actor):
-        @method
-        def span(self) -> int:
-            return int(trace.get_current_span().get_span_context().span_id)
-
-    answer = await Turns(Traced).turn({"$method": "span"}, traceparent=f"00-{'a' * 32}-{7:016x}-01")
-    assert answer["reply"] == 7
-
-
-@pytest.mark.fake_only("it stands for an older node")
-async def test_a_node_without_the_feature_is_named_as_too_old(mesh: AgentMesh, monkeypatch: pytest.MonkeyPatch) -> None:
-    mesh.actor("/accounts/{user}")(Account)
-    monkeypatch.setattr("meshnode._worker._worker._calls", types.SimpleNamespace(FEATURE="a_later_feature"))
-    monkeypatch.setattr("meshnode._worker._worker._NEW_MESH_SECONDS", 0.05)
-    with pytest.raises(MeshError, match=r"this SDK needs meshnode 0\.7\.0 or later"):
-        async with FakeNode(mesh):
-            pass
-
-
-def test_the_worker_finds_actors_on_an_imported_mesh(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sys, "path", list(sys.path))
-    (tmp_path / "actors_app.py").write_text("from meshnode import Mesh\nmesh = Mesh()")
-    (tmp_path / "only_actors.py").write_text(
-        "import actors_app, meshnode\n"
-        "@actors_app.mesh.actor('/pings/{id}')\n"
-        "class Ping(meshnode.Actor):\n"
-        "    @meshnode.method\n"
-        "    async def ping(self): ..."
-    )
-    mesh = _combine([str(tmp_path / "only_actors.py")], name=None, manifests=[], concurrency=1, flow_only=False)
-    assert list(mesh._actors) == ["ping"]

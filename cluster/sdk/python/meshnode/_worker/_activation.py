@@ -1,41 +1,34 @@
-"""One activation of an actor: its instance, its turns and its supervision."""
+"""One activation of an actor: its task, its turns and their answers."""
 
 from __future__ import annotations
 
 import asyncio
-import base64
 import contextlib
 import contextvars
-import functools
 import logging
-import time
 import weakref
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
-from pydantic import TypeAdapter
-
-from .. import _threads, _tracing
-from .._actors._context import ActorContext
+from .. import _tracing
 from .._actors._effects import Effects
 from .._actors._model import VERSION
 from .._actors._reads import write_in_read
 from .._actors._state import Changes
 from .._actors._turn import KeptParts, Turn, current_turn, report_late_writes
-from .._actors._versions import Versions
 from .._derived_keys import deriving
-from .._errors import InvalidInput, InvalidOutput, MeshError, TooLarge
+from .._errors import InvalidOutput, MeshError, TooLarge
 from .._network._connection import Connection, Frame
 from .._notices import warn_once
 from .._values import _json
 from .._values._notes import join_reply
 from .._waiting import wait_for
 from ._actor import ActorDefinition, AfterIdle, AfterMessage, OneTime
-from ._turn_errors import Refusal, described_error, is_refusal, turn_error
+from ._instance import ActorInstance
+from ._turn_errors import described_error, is_refusal, turn_error
 from ._typed_turns import LARGE_FIELD_BYTES
 
 log = logging.getLogger("meshnode")
-_STOP_HOOK_SECONDS = 10
 _CANCEL_SECONDS = 2
 _IDLE_TASKS_MAX = 1000
 
@@ -51,10 +44,9 @@ class _Staged(NamedTuple):
 
 
 _NOTHING_STAGED = _Staged({}, (), (), {})
-_NO_VERSIONS = Versions(None, (), ())
 
 
-class Activation:
+class Activation(ActorInstance):
     """One task runs all hooks and turns, so that a context that `on_started` has entered can be left in `on_stopped`.
 
     A worker may have tens of thousands of idle activations. An `asyncio.Queue` or a `deque` would double their size.
@@ -69,11 +61,8 @@ class Activation:
     def __init__(
         self, connection: Connection, frame: Frame, definition: ActorDefinition, on_end: Callable[[int], None]
     ) -> None:
-        self._connection, self._id, self._definition, self._on_end = connection, frame["id"], definition, on_end
-        path = frame["path"]
-        self._context = ActorContext(path, definition.params(path), has_methods=definition.typed is not None)
-        lists = frame.get("newer_versions") or (), frame.get("compatible_versions", ())
-        self._versions = definition.typed.versions(*lists) if definition.typed else _NO_VERSIONS
+        super().__init__(frame, definition)
+        self._connection, self._id, self._on_end = connection, frame["id"], on_end
         self._has_lives: bool = frame.get("lives", False)
         self._is_prepared = False
         """The stored keys need no migration, and have all defaults that vary."""
@@ -81,10 +70,6 @@ class Activation:
         self._turns: list[Frame] = []
         """Those that have not begun. A node sends at most 64 ahead."""
         self._wakeup: asyncio.Future[None] | None = None
-        self._instance: Any = None
-        self._restart_cause: Exception | None = None
-        self._restarts: list[float] = []
-        self._crash: BaseException | None = None
         self._is_in_turn = self._is_stopped = self._has_ended = False
         self._has_faulted = False
         """The last turn was a fault, so the node has discarded those that it had sent ahead."""
@@ -360,45 +345,6 @@ class Activation:
         if not self._has_ended:
             self._connection.send({"type": kind, "id": self._id, **fields})
 
-    def _message(self, envelope: Frame, adapter: TypeAdapter[Any] | None) -> Any:
-        if "body_base64" in envelope:
-            return base64.b64decode(envelope["body_base64"])
-        try:
-            return _json.convert(envelope.get("body"), adapter, f"the message to {self._context.path}", InvalidInput)
-        except InvalidInput as error:
-            raise Refusal(error.code, error.message, details=error.details) from None
-
-    async def _dispatch(self, turn: Turn, depth: int, message: Any) -> Any:
-        context, middleware = self._context, self._definition.middleware
-        if depth < len(middleware):
-            return await middleware[depth](context, message, functools.partial(self._dispatch, turn, depth + 1))
-        if (typed := self._definition.typed) is None:
-            return await self._call_hook(message)
-        if (call := typed.call_in(context._envelope, message)) is not None:
-            action = typed.action(self._instance, call, context.kind, turn)
-        elif context.kind in ("ask", "tell") and "on_receive" not in self._definition.arities:
-            raise typed.unknown_method(None)
-        elif context.kind in ("reply", "failure") and f"on_{context.kind}" not in self._definition.arities:
-            return None
-        else:
-            action = typed.hooks(functools.partial(self._call_hook, message))
-        return await typed.with_state(self._instance, self._versions.newer, turn, action)
-
-    async def _call_hook(self, message: Any) -> Any:
-        context = self._context
-        if context.kind in ("ask", "tell"):
-            return await self._hook("on_receive", message, context)
-        if f"on_{context.kind}" not in self._definition.arities:
-            if context.kind == "reply":  # A sender may want to hear only of failures.
-                return None
-            # The error keeps the message as a dead letter.
-            cause = "has set a timer" if context.kind == "timer" else f"has got a {context.kind}"
-            log.warning("%s", problem := f"{context.path} {cause}, but has no method on_{context.kind}")
-            raise Refusal("handler_error", problem)
-        if context.kind == "timer":
-            return await self._hook("on_timer", context._envelope.get("timer"), message, context)
-        return await self._hook(f"on_{context.kind}", message, context)
-
     async def _start(self, turn: Turn) -> None:
         context, typed = self._context, self._definition.typed
         context._outbox, context._timers = [], []
@@ -418,48 +364,6 @@ class Activation:
         changes = {**dict.fromkeys(migration), **context._state._encoded(migration), **context._state.changes()}
         staged = _Staged(changes, context._outbox, context._timers, migration)
         self._staged = staged if any(staged) else _NOTHING_STAGED
-
-    async def _call_start_hooks(self) -> None:
-        if self._restart_cause is not None:
-            await self._hook("on_restart", self._restart_cause, self._context)
-        await self._hook("on_started", self._context)
-
-    async def _supervise(self, error: Exception) -> None:
-        budget, now = self._definition.restarts, time.monotonic()
-        directive = budget.decide(error) if budget.decide else "restart"
-        directive = getattr(directive, "value", directive)  # everything-is-an-actor's directives are an enum.
-        if directive not in ("resume", "restart", "stop"):
-            given, directive = directive, "stop" if directive == "escalate" else "resume"
-            name = self._definition.cls.__name__
-            warn_once(f"`decide` of {name} returned {given!r}, which a Python actor takes as '{directive}'")
-        if directive == "stop":
-            self._context.stop()
-        elif directive == "restart":
-            while self._restarts and now - self._restarts[0] > budget.within_seconds:
-                del self._restarts[0]
-            self._restarts.append(now)
-            if len(self._restarts) > budget.max_restarts:
-                self._crash = error
-                self._context.stop()
-            else:
-                self._restart_cause = error
-                await self._retire()
-
-    async def _retire(self) -> None:
-        if self._instance is None:
-            return
-        try:
-            await wait_for(self._hook("on_stopped", self._context), _STOP_HOOK_SECONDS)
-        except Exception:
-            log.warning("on_stopped of %s failed", self._context.path, exc_info=True)
-        finally:
-            self._instance = None
-
-    async def _hook(self, name: str, *arguments: Any) -> Any:
-        if (arity := self._definition.arities.get(name)) is None:
-            return None
-        invoke = _threads.invoke_abandonable if self._definition.has_deadline else _threads.invoke
-        return await invoke(getattr(self._instance, name), *arguments[:arity])
 
     def _ended(self, _: object) -> None:
         if not self._has_ended:
