@@ -2,7 +2,9 @@
 
 import asyncio
 import contextlib
+import dataclasses
 import json
+import uuid
 from collections.abc import Awaitable, Callable
 from datetime import datetime
 from types import SimpleNamespace
@@ -96,6 +98,34 @@ async def test_an_earlier_state_is_migrated_for_its_reader_and_a_newer_one_is_re
         node._existing(desk.ann).state = {"count": 7, "$version": "1"}
         with pytest.raises(MeshError, match="converting it has failed"):
             await anext(desk.mesh.watch(desk.ann))
+
+
+async def test_a_class_without_a_version_shows_no_state_that_awaits_a_migration_or_a_default(desk: Any) -> None:
+    @dataclasses.dataclass
+    class Seen:
+        count: int = 0
+        id: uuid.UUID = dataclasses.field(default_factory=uuid.uuid4)
+
+    class Remote(Actor[Seen], path="/chats/{tenant}/{customer}"): ...
+
+    async def listed() -> Any:
+        return (await anext(desk.mesh.actors(Remote)))[1]
+
+    async def watched() -> Any:
+        return await anext(desk.mesh.watch(Remote.at("acme", "ann")))
+
+    stored = {"count": 7, "id": str(uuid.UUID(int=1))}
+    async with FakeNode(desk.mesh) as node:
+        actor = node._existing(Remote.at("acme", "ann"))
+        for read in listed, watched:
+            for actor.state in stored, stored | {"$version": "1"}:
+                with pytest.raises(MeshError, match="the mesh has a later one"):
+                    await read()
+            actor.state = {"count": 7, "$version": "2"}
+            with pytest.raises(MeshError, match="yet to store its default at /id"):
+                await read()
+            actor.state = stored | {"$version": "2"}
+            assert await read() == Seen(7, uuid.UUID(int=1))
 
 
 async def test_a_timer_ends_a_life_and_its_listener_is_told(desk: Any) -> None:

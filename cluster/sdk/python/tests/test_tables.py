@@ -6,10 +6,11 @@ Tests/conformance/actors.yaml has the order of keys, ranges, and the other rules
 import asyncio
 import enum
 import threading
+import uuid
 from collections import deque
 from collections.abc import Callable
-from dataclasses import dataclass
-from datetime import datetime
+from dataclasses import dataclass, field
+from datetime import date, datetime
 from typing import Annotated, Any
 from zoneinfo import ZoneInfo
 
@@ -180,6 +181,28 @@ async def test_a_row_of_an_earlier_version_is_migrated_each_time_and_not_written
     assert (await script.put(Note()))["rows"][0]["version"] == "2"
     forgetful = Script(Note, stored[1], migrate=lambda value, _: value, version="2")
     assert "/body, which no field reads" in (await forgetful.get())["error"]["message"]
+
+
+async def test_a_row_gets_no_default_that_each_read_would_draw_anew() -> None:
+    @dataclass
+    class Stamp:
+        day: date = field(default_factory=date.today)
+
+    class Task(BaseModel):
+        id: str = Field(default_factory=lambda: uuid.uuid4().hex)
+        stamp: Stamp = Field(default_factory=Stamp)
+        codes: list[uuid.UUID] = Field(default_factory=lambda: [uuid.uuid4()])
+        tags: list[str] = Field(default_factory=lambda: sorted("ba"))
+
+    whole = {"id": "a", "stamp": {"day": "2027-01-01"}, "codes": []}
+    for name, pointer in ("id", "/id"), ("stamp", "/stamp/day"), ("codes", "/codes/0"):
+        value = {key: each for key, each in whole.items() if key != name}
+        for kind, stored, prefix in (Task, value, ""), (list[Task], [whole, value], "/1"):
+            message = (await Script(kind, {"key": 1, "value": stored}).get())["error"]["message"]
+            assert f"has no {prefix}{pointer}," in message and "`migrate=`" in message
+    script = Script(Task, {"key": 1, "value": {}}, migrate=lambda value, _: whole | value, version="2")
+    assert "error" not in await script.get()
+    assert (script.result.id, script.result.tags) == ("a", ["a", "b"])
 
 
 async def test_older_code_keeps_what_a_compatible_version_has_stored_and_waits_for_another() -> None:

@@ -505,6 +505,11 @@ test("a watcher gets no state that awaits its migration", async () => {
   for (const storedBy of ["2", undefined])
     assert.deepEqual(await watched(migrating, { cents: 7 }, storedBy), { cents: 7 });
   assert.deepEqual(await watched(migrating, {}, null), { cents: 0 });
+  // The migration may change a value and keep its name.
+  const { parseState } = define(state).at("1")["~actor"];
+  for (const storedBy of ["1", null])
+    await assert.rejects(parseState({ cents: 7 }, storedBy, undefined, true), { code: "unmigrated_state" });
+  assert.deepEqual(await parseState({ cents: 7 }, "1", ["1", "2"], false), { cents: 7 });
 });
 
 test("the node enforces only the names of a library's schema", () => {

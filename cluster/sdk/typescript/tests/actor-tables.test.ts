@@ -10,6 +10,11 @@ import { until } from "./helpers.ts";
 import { isoDate, type Untyped, z } from "./zod.ts";
 
 let script: (ctx: Untyped) => unknown;
+const task = z.object({
+  id: z.string().default(() => crypto.randomUUID()),
+  year: z.int().default(() => new Date().getFullYear()),
+  tags: z.array(z.string()).default(() => []),
+});
 const room = actor({
   path: "/rooms/{tenant}/{name}",
   user: "{tenant}/{name}",
@@ -23,6 +28,8 @@ const room = actor({
       migrate: (stored, from) => (from === "1" ? { text: stored } : stored),
     }),
     tags: table({ key: ["string", "integer"], value: { type: "integer" } }),
+    tasks: table({ key: "integer", value: task, migrate: (stored) => ({ ...(stored as object), id: "old" }) }),
+    plans: table({ key: "integer", value: z.array(task) }),
   },
   methods: {
     act: method({ browser: true, run: (_, ctx) => script(ctx) }),
@@ -101,6 +108,17 @@ test("a turn reads its own writes, and sends each row once", async () => {
   ]);
   const read = { type: "read", id: 7, message: "m", read: 1, table: "lines", list: { after: 0 }, pending: answer.rows };
   assert.deepEqual(reads, [read]);
+});
+
+test("a row gets no default that each read would draw anew", async () => {
+  const read = (name: string, value: unknown, version = "2") =>
+    activate(() => ({ rows: [{ key: 1, value, version }] })).act(({ tables }) => tables[name].get(1));
+  assert.match((await read("tasks", { year: 1 })).error.message, /has no \/id, .*`migrate`/);
+  assert.match((await read("tasks", {}, "1")).error.message, /has no \/year/);
+  assert.match((await read("plans", [{ id: "a" }])).error.message, /has no \/0\/year/);
+  assert.deepEqual((await read("tasks", { year: 1 }, "1")).reply, { id: "old", year: 1, tags: [] });
+  const { rows } = await activate().act(({ tables }) => tables.tasks.put(1, {}));
+  assert.deepEqual((await read("tasks", rows[0].value)).reply, rows[0].value);
 });
 
 test("a mistake with a table commits nothing", async () => {

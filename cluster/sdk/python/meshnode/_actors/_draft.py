@@ -55,7 +55,7 @@ class Draft:
     def has_drawn_defaults(self) -> bool:
         """Whether it has a default that is not stored, and that another load may draw differently."""
         model = self._model
-        if self._encoded == self._stored or not (model.generated or model.has_code):
+        if self._encoded == self._stored or not model.may_draw:
             return False
         if _adds_key(_json.decode(self._encoded), _json.decode(self._stored), model.generated):
             return True
@@ -84,7 +84,7 @@ class Draft:
             _json.refuse(self._model.loss_in_json(state), self._model.what, InvalidOutput)
             raise
         if plain is not None and plain == plain_form(read):
-            if plan.whole and not (self._model.has_code or self._model.generated):
+            if plan.whole and not self._model.may_draw:
                 self._model.read_back.keep(plan.whole, read, plain)
         elif not is_same(state, read, self._model.carry):
             plan = self._reconciled(state, plan, read)

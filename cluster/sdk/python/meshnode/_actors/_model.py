@@ -52,6 +52,11 @@ class StateModel:
         self._declared = declared = Declared(self._adapter.core_schema, origin)
         self.keys, self.generated, self.has_code = declared.names, declared.generated, declared.has_code
 
+    @property
+    def may_draw(self) -> bool:
+        """Whether two reads of the same keys may give different defaults."""
+        return bool(self.generated) or self.has_code
+
     def check(self) -> None:
         """Raises unless a new actor has a state, and each field reads back from the key that it is written to."""
         if self._adapter is None:

@@ -15,6 +15,7 @@ from .._values._exact import is_same
 from .._values._notes import Note, note_of, with_sent_note
 from .._values._parts import fingerprint, plain_form
 from ._declared import StateSchema
+from ._drawn import drawn_default
 from ._model import AS_STORED, StateModel
 from ._renames import missed_rename
 
@@ -78,6 +79,11 @@ class RowType:
 
     def missed_rename(self, data: Any) -> str | None:
         return missed_rename(self._model, {"value": data})
+
+    def drawn_default(self, data: Any, known: Any) -> str | None:
+        """The pointer of a default that `data` lacks and each read draws anew. `known` is one read, as JSON."""
+        pointer = drawn_default(self._model, {"value": data}, {"value": known})
+        return pointer and pointer.removeprefix("/value")
 
     def _data(self, row: Any) -> Any:
         data = _json.decode(whole := self._model.encode(row))

@@ -132,8 +132,9 @@ class Rows:
             values = [self._load(row, "the stored data") for row in rows]
         encoded = kind.encode_all(values)
         if encoded is not None and (encoded != stored or not others.isdisjoint(versions.newer)):
-            for each in zip(rows, values, _json.decode(encoded), strict=True):
-                self._note_foreign(*each)
+            for row, value, known in zip(rows, values, _json.decode(encoded), strict=True):
+                self._refuse_drawn_default(row, known)
+                self._note_foreign(row, value, known)
         self._handed.append(_Handed(rows, values, encoded))
         return values
 
@@ -165,6 +166,13 @@ class Rows:
             fix = "move the value to its field, or remove the key in `migrate`"
             raise ValueError(f"what {what} has returned for from_version={version!r} has {problem}; {fix}")
         return migrated
+
+    def _refuse_drawn_default(self, row: Frame, known: Any) -> None:
+        """A state stores such a default with its next turn, but a read does not write a row."""
+        if pointer := self._spec.value.drawn_default(row["value"], known):
+            problem = f"{row_name(self._spec.title, row)} has no {pointer}, and each read would generate another one"
+            fix = "make the default constant, or give the class a new `version` and the Table a `migrate=` that sets it"
+            raise ValueError(f"{problem}; {fix}")
 
     def _note_foreign(self, row: Frame, value: Any, known: Any) -> None:
         unknown = None

@@ -145,8 +145,7 @@ class TypedTurns:
         """Migrates the keys, and stores defaults that another turn would draw differently. Returns these changes."""
         context = instance.ctx
         is_changed = await self._migrate(instance, newer_versions)
-        may_draw = self._model.generated or self._model.has_code
-        if may_draw and (draft := self._load(context, newer_versions)).has_drawn_defaults:
+        if self._model.may_draw and (draft := self._load(context, newer_versions)).has_drawn_defaults:
             is_changed = self._store(draft, draft.state, context.state, newer_versions)
         return context.state.changes() if is_changed else {}
 

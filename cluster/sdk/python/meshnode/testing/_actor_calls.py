@@ -101,7 +101,7 @@ class ActorRoutes:
         response = web.StreamResponse(headers={"Content-Type": "text/event-stream"})
         await response.prepare(request)
         while True:
-            changed, data = actor.changed, json.dumps(self._entry(actor))
+            changed, data = actor.changed, json.dumps(self._watched(actor))
             await response.write(f"event: state\nid: {actor.version}\ndata: {data}\n\n".encode())
             await changed.wait()
 
@@ -128,7 +128,14 @@ class ActorRoutes:
         actors = self._node.actors
         paths = sorted(path for path in actors if path > after and actors[path].exists and matches(pattern, path))
         page = [self._entry(actors[path]) for path in paths[:_PAGE_SIZE]]
-        return web.json_response({"actors": page, "next": page[-1]["path"] if len(paths) > len(page) else None})
+        listed = {"actors": page, "versions": page[0]["versions"] if page else []}
+        return web.json_response(listed | {"next": page[-1]["path"] if len(paths) > len(page) else None})
+
+    def _watched(self, actor: FakeActor) -> Frame:
+        entry, own = self._entry(actor), actor.contract.get("version")
+        current = entry["versions"][entry["versions"].index(own) :] if own else None
+        is_unmigrated = current is not None and actor.state and entry["code_version"] not in current
+        return entry | {"unmigrated": True} if is_unmigrated else entry
 
     def _entry(self, actor: FakeActor) -> Frame:
         state, versions = dict(actor.state), list(self._node._actor_versions[actor.name])

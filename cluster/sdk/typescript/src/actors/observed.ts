@@ -16,7 +16,8 @@ const hint = "call any of its methods, which migrates it, or use its path for th
 
 /**
  * The state that the next turn would get. `storedBy` is the version that has stored it, which is null for code without
- * one, and undefined if the node does not say. `versions` are the type's, the oldest first.
+ * one, and undefined if the node does not say. `versions` are the type's, the oldest first. `isUnmigrated` says that
+ * the code which serves the actor is newer than the state.
  */
 export async function observed(
   observer: Observer,
@@ -24,6 +25,7 @@ export async function observed(
   stored: Values,
   storedBy?: string | null,
   versions?: readonly string[],
+  isUnmigrated = false,
 ): Promise<Values> {
   const { state, version, migrate } = observer;
   const what = `the state of ${path}`;
@@ -33,8 +35,11 @@ export async function observed(
   const hasOtherFields = lacksField && names.some((name) => !state.has(name));
   const current = version ?? versions?.at(-1);
   const needsMigration = migrate && storedBy !== undefined;
+  const origin = `${path} has the state of another version${storedBy ? ` (${storedBy})` : ""}`;
+  if (isUnmigrated && version === undefined && names.length > 0) {
+    throw sdkError("unmigrated_state", `${origin}, and the mesh has a later one`, { hint });
+  }
   if (current !== undefined && storedBy !== current && names.length > 0 && (hasOtherFields || needsMigration)) {
-    const origin = `${path} has the state of another version${storedBy ? ` (${storedBy})` : ""}`;
     const message = `${origin}, and ${version === undefined ? "the mesh" : "this code"} has version ${current}`;
     if (!needsMigration || !isOlder(storedBy, current, versions)) throw sdkError("unmigrated_state", message, { hint });
     fields = await migrated(observer, exact(fields, what, "invalid_state"), storedBy).catch((cause) => {

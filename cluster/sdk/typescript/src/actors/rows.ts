@@ -156,15 +156,24 @@ export class Rows implements Table {
       const result = `${what} after \`migrate\``;
       if (migrated === undefined) throw sdkError(CODE, `${result} is undefined; return the converted value`);
       checkJson(migrated, result, CODE);
-      return await this.#table.read(migrated, result);
+      return await this.#read(migrated, result);
     }
     try {
-      return await this.#table.read(value, what);
+      return await this.#read(value, what);
     } catch (cause) {
       if (!(cause instanceof MeshError)) throw cause;
       const hint = "give the actor a new `version`, and the table a `migrate` that converts the row";
       throw sdkError(CODE, cause.message, { hint });
     }
+  }
+
+  /** A state stores a drawn default with its next turn, but a read does not write a row. */
+  async #read(stored: unknown, what: string): Promise<unknown> {
+    const value = await this.#table.read(stored, what);
+    const drawn = await this.#table.drawnIn(value, stored);
+    if (!drawn) return value;
+    const fix = "give it a constant default, or set it in the table's `migrate`";
+    throw sdkError(CODE, `${what} has no ${drawn}, and each read would draw another one; ${fix}`);
   }
 
   #json(put: Put): Promise<unknown> {

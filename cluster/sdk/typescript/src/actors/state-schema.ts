@@ -53,10 +53,7 @@ export class StateSchema extends FieldSchema {
 
   /** The path of a default that these keys lack, and that the next reader would draw differently. */
   async drawnIn(state: Values, stored: Stored): Promise<string | undefined> {
-    if (!this.converts) return undefined;
-    const { result } = observe(() => this.read(stored, ""), OVER_A_YEAR_MS);
-    const path = difference(state, await result.catch(() => state))?.path.map(String);
-    return path && path.reduce(partAt, stored()) === undefined ? `/${path.join("/")}` : undefined;
+    return this.converts ? await drawnDefault(state, stored(), () => this.read(stored, "")) : undefined;
   }
 
   /** Whether a write may be checked without reading it, since reading would add and hide nothing. */
@@ -95,6 +92,17 @@ export class StateSchema extends FieldSchema {
     }
     throw mismatch(problemsOf(verdict.issues), what, "invalid_state");
   }
+}
+
+/** The path of a part of `value` that `stored` lacks, and that `read` gives differently at another time. */
+export async function drawnDefault(
+  value: unknown,
+  stored: unknown,
+  read: () => Promise<unknown>,
+): Promise<string | undefined> {
+  const { result } = observe(read, OVER_A_YEAR_MS);
+  const path = difference(value, await result.catch(() => value))?.path.map(String);
+  return path && path.reduce(partAt, stored) === undefined ? `/${path.join("/")}` : undefined;
 }
 
 /** How far to set the clock back: to shortly before the earliest of these times, and then by ever longer steps. */

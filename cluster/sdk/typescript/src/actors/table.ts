@@ -8,7 +8,7 @@ import { conformed } from "../worker/json-schema.ts";
 import { checkOptions } from "../worker/options.ts";
 import { type Given, isStandard, jsonSchemaOf, type Parsed, parse, type Schema, shapeOf } from "../worker/schema.ts";
 import { checkKeyType, type KeyType } from "./row-keys.ts";
-import { StateSchema } from "./state-schema.ts";
+import { drawnDefault, StateSchema } from "./state-schema.ts";
 import type { StateOf } from "./types.ts";
 import { mark, type Origin, originOf, restore } from "./unknown-keys.ts";
 
@@ -105,6 +105,12 @@ export class TableDefinition {
       mark(value, origin);
     }
     return value;
+  }
+
+  /** The path of a default that `stored` lacks, and that each read draws anew. `value` is the result of one read. */
+  async drawnIn(value: unknown, stored: unknown): Promise<string | undefined> {
+    if (!isStandard(this.#schema) || !difference(stored, value)) return undefined;
+    return await drawnDefault(value, stored, () => this.#parse(stored, "", true));
   }
 
   /** The JSON from which `read` gives an equal value. `original` is the object of which `value` is a copy. */

@@ -86,7 +86,12 @@ export interface Group {
 export interface Address<State = unknown> {
   readonly "~actor": {
     readonly path: string;
-    parseState(stored: Record<string, unknown>, storedBy?: string | null, versions?: readonly string[]): Promise<State>;
+    parseState(
+      stored: Record<string, unknown>,
+      storedBy?: string | null,
+      versions?: readonly string[],
+      isUnmigrated?: boolean,
+    ): Promise<State>;
   };
 }
 

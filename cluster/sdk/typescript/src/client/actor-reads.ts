@@ -44,6 +44,7 @@ interface StateEntry {
   state: Values;
   code_version?: string | null;
   versions?: string[];
+  unmigrated?: boolean;
 }
 
 const GAPS = {
@@ -59,12 +60,12 @@ export async function* watch(transport: Transport, actor: Address | string, opti
   let latest: string | undefined;
   for await (const { name, data } of transport.listen(routeOf("watch", address.path), deadline)) {
     if (name !== "state") continue;
-    const { state, code_version: storedBy, versions } = data as StateEntry;
+    const { state, code_version: storedBy, versions, unmigrated } = data as StateEntry;
     // A node repeats the state for a new connection, and after a turn that has only read it.
     const text = JSON.stringify([state, storedBy], (_, part) => (typeof part === "bigint" ? `${part}` : part));
     if (text === latest) continue;
     latest = text;
-    yield await address.parseState(state, storedBy, versions);
+    yield await address.parseState(state, storedBy, versions, unmigrated);
   }
 }
 
@@ -113,8 +114,10 @@ export async function* actors(transport: Transport, type: unknown, ids: Record<s
   do {
     const deadline = new Deadline(`the list of ${pattern}`, options);
     const page: Page = await transport.json({ path: withQuery("/v1/states", { pattern, after }) }, deadline);
-    for (const { path, state, code_version: storedBy = null } of page.actors) {
-      const parsed = await type.address(path).parseState(state, storedBy, page.versions);
+    const latest = page.versions?.at(-1);
+    for (const { path, state, code_version: storedBy = null, unmigrated } of page.actors) {
+      const isUnmigrated = unmigrated ?? (latest !== undefined && storedBy !== latest);
+      const parsed = await type.address(path).parseState(state, storedBy, page.versions, isUnmigrated);
       yield { path, params: type.pattern.params(path), state: parsed };
     }
     after = page.next ?? undefined;
