@@ -84,11 +84,15 @@ class StateVersions(AgentCase):
     async def test_a_watcher_refuses_a_state_until_it_is_migrated(self, _: AgentMesh) -> None:
         await self.add(7, "watched", Euros, "1")
         mesh, wallet = self.wallets("watched", Euros, "2", migrates=True)
+        _, remote = self.wallets("watched", Euros, None)
         async with mesh:
-            with self.assertRaisesRegex(MeshError, "the state of version 1"):
-                await anext(mesh.watch(wallet.at("ann")))
-            await mesh.ask(wallet.at("ann").add(0))
+            await mesh.ask(wallet.at("bob").add(1))
             self.assertEqual((await anext(mesh.watch(wallet.at("ann")))).amount, 700)
+            for states in mesh.watch(remote.at("ann")), mesh.actors(remote, user="ann"):
+                with self.assertRaisesRegex(MeshError, "the state of version 1"):
+                    await anext(states)
+            await mesh.ask(wallet.at("ann").add(0))
+            self.assertEqual((await anext(mesh.watch(remote.at("ann")))).amount, 700)
 
 
 class WorkersTypes(AgentCase):
