@@ -175,7 +175,7 @@ export class Rows implements Table {
       const result = `${what} after \`migrate\``;
       if (migrated === undefined) throw sdkError(CODE, `${result} is undefined; return the converted value`);
       checkJson(migrated, result, CODE);
-      return (await this.#table.read(migrated, result)).value;
+      return (await this.#parse(migrated, result)).value;
     }
     try {
       return await this.#read(key, value, isNewer ? from : undefined);
@@ -187,12 +187,21 @@ export class Rows implements Table {
   }
 
   async #read(key: RowKey, stored: unknown, newerVersion: string | undefined): Promise<unknown> {
-    const { value, origin } = await this.#table.read(stored, this.#what(key));
+    const { value, origin } = await this.#parse(stored, this.#what(key));
     if (newerVersion === undefined) return value;
     const newer = { version: newerVersion, origin };
     this.#newerByKey.set(JSON.stringify(key), newer);
     if (typeof value === "object" && value !== null) this.#newerByValue.set(markOf(value) ?? value, newer);
     return value;
+  }
+
+  /** A state stores a drawn default with its next turn, but a read does not write a row. */
+  async #parse(stored: unknown, what: string): ReturnType<TableDefinition["read"]> {
+    const read = await this.#table.read(stored, what);
+    const drawn = await this.#table.drawnIn(read.value, stored);
+    if (!drawn) return read;
+    const fix = "give it a constant default, or set it in the table's `migrate`";
+    throw sdkError(CODE, `${what} has no ${drawn}, and each read would draw another one; ${fix}`);
   }
 
   #json(put: Put): Promise<unknown> {
