@@ -1,6 +1,8 @@
 // A client's WebSocket. Tests/processes/workers/test_client_connections.py has its window and its slots under faults.
 
 import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { after, test } from "node:test";
 import { Attempt, type Outgoing } from "../src/client/attempt.ts";
 import { Channel } from "../src/client/channel.ts";
@@ -52,6 +54,26 @@ test("a client uses HTTP behind a proxy that refuses the upgrade, and through a 
   };
   assert.equal(await new Client({ url, token }).ask(echo(2)), 2);
   assert.deepEqual(seen, [`${url}/v1/call/meshnode/echo/a`]);
+});
+
+test("a client finds the token of a restarted node again", async (context) => {
+  const data = mkdtempSync(`${tmpdir()}/meshnode-`);
+  context.after(() => rmSync(data, { recursive: true }));
+  const announce = () => writeFileSync(`${data}/addresses.json`, JSON.stringify({ http: url, pid: process.pid }));
+  announce();
+  writeFileSync(`${data}/admin.token`, token);
+  const [{ fetch: send }, statuses] = [globalThis, [] as number[]];
+  context.after(() => Object.assign(globalThis, { fetch: send }));
+  globalThis.fetch = async (address, options) => {
+    if (statuses.length === 0) rmSync(`${data}/addresses.json`);
+    else announce();
+    const response = statuses.length === 0 ? new Response("", { status: 503 }) : await send(address, options);
+    statuses.push(response.status);
+    return response;
+  };
+  assert.equal(await new Client({ url, data }).ask(echo(1)), 1);
+  assert.deepEqual(statuses, [503, 401, 200]);
+  await assert.rejects(new Client({ url, data: `${data}/other` }).ask(echo(1)), { code: "connection_denied" });
 });
 
 test("a silent node is left, except by what cannot be repeated", async () => {

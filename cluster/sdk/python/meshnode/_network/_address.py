@@ -25,6 +25,8 @@ class Address:
     token: str | None = field(default=None, repr=False)
     ca_file: str | None = None
     namespace: str | None = None
+    awaits_token: bool = field(default=False, compare=False)
+    """Its token has come from a data directory, which names no node while that one restarts."""
 
     @property
     def headers(self) -> dict[str, str]:

@@ -11,6 +11,7 @@ import random
 import ssl
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping
+from dataclasses import replace
 from typing import Any
 from urllib.parse import quote, urlencode
 
@@ -81,9 +82,13 @@ class Transport:
             nodes = self._nodes
             # All requests of a broken connection get here at once.
             if time.monotonic() - self._looked_up_at > _LOOKUP_SECONDS:
-                nodes, self._looked_up_at = self.find(), time.monotonic()
+                nodes, self._looked_up_at = self._find_again(), time.monotonic()
             after = nodes.index(node) + 1 if node in nodes else 0
             self._nodes = nodes[after:] + nodes[:after]
+
+    def _find_again(self) -> list[Address]:
+        had_token = {each.url for each in self._nodes if each.token or each.awaits_token}
+        return [replace(each, awaits_token=not each.token and each.url in had_token) for each in self.find()]
 
     async def request(
         self,

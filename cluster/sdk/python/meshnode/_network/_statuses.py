@@ -22,6 +22,8 @@ def failure(node: Address, status: int, content: bytes) -> MeshError | Busy:
         if status == 413:
             problem["hint"] = "a proxy limits the size of a request; in nginx, raise client_max_body_size"
     accepted = problem.get("accepted")
+    if status == 401 and node.awaits_token:
+        return Busy(from_wire(problem), was_refused=True)
     is_busy = status == 429 and accepted != "yes" and problem.get("code") != "budget_exceeded"
     # A proxy answers 502 for a node that has died.
     is_down = status in (503, 504) or (status == 502 and not accepted)

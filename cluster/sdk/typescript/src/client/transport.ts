@@ -81,6 +81,8 @@ export class Transport {
   /** The preferred node first. */
   #nodes: NodeAddress[];
   #lookedUpAt = -Infinity;
+  /** The URLs that have had a token. A data directory gives none while its node restarts. */
+  readonly #hadToken = new Set<string>();
 
   constructor(options: NodeOptions, token?: RenewedToken) {
     this.#options = options;
@@ -236,6 +238,9 @@ export class Transport {
       this.#token?.discard(renewed);
       if (!isRenewed && !isStream(request.body)) return this.#send(node, request, deadline, attempt, limitMs, true);
     }
+    if (status === 401 && !address.token && this.#hadToken.has(node.url)) {
+      throw new Setback(fromWire(problem), "busy", true);
+    }
     if ([422, 429, 502].includes(status) && problem.accepted === "yes") request.onFailure?.();
     if (status === 422 && problem.accepted === "yes") throw fromActor(problem);
     if (status === 409 && problem.accepted === "yes") request.onConflict?.(problem.message);
@@ -260,6 +265,7 @@ export class Transport {
     const { error, kind, wasRefused } = setback;
     deadline.wasRefused = wasRefused && deadline.wasRefused !== false;
     if (node === this.#nodes[0] && !deadline.isAborted) {
+      for (const { url, token } of this.#nodes) if (token) this.#hadToken.add(url);
       // A local node may have started meanwhile. All requests of a broken connection get here at once.
       const isStale = performance.now() - this.#lookedUpAt > LOOKUP_MS;
       const nodes = isStale ? findNodes(this.#options) : this.#nodes;
