@@ -111,6 +111,7 @@ test("a mistake with a table commits nothing", async () => {
     [/half of a surrogate pair/, ({ lines }) => lines.put(1, { text: "\ud800" })],
     [/changed in place/, async ({ lines }) => Object.assign(await lines.get(1), { text: "b" })],
     [/before one of its reads/, ({ lines }) => void lines.get(1)],
+    [/has not awaited one of its reads/, async ({ lines }) => lines.get(1) && (await lines.list()).length],
     [/the key of the row 1 .* must have the parts/, ({ tags }) => tags.list()],
   ];
   for (const line of [{ text: "a" }, { text: "a", at: new Date(0) }]) {

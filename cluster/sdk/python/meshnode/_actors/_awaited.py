@@ -15,6 +15,7 @@ from types import MethodType
 from typing import Any
 
 _AWAITS_NO_AWAITABLE = re.compile(r"can't be (used in 'await' expression|awaited)$")
+_USES_COROUTINE = re.compile(r"\bcoroutine\b")
 _AWAITED_EFFECT = re.compile(
     r"\bawait\s+[\w.]*\b((ctx|context)\.(send|start|set_timer|cancel_timer|stop|emit|destroy)|self\.\w+\.(put|delete))\("
 )
@@ -61,16 +62,22 @@ def checking_awaits() -> Iterator[None]:
     token = _made.set(made)
     try:
         yield
-        for place in (place for coroutine, place in made if _is_waiting(coroutine)):
-            raise TypeError(f"{place} was not awaited, so it did nothing; put `await` before it, in an `async def`")
-    except TypeError as error:
-        if hint := await_hint(error):
+    except (TypeError, AttributeError) as error:
+        if hint := await_hint(error) or (_USES_COROUTINE.search(str(error)) and _missing_await(made)):
             raise TypeError(f"{error}; {hint}") from error
         raise
+    else:
+        if problem := _missing_await(made):
+            raise TypeError(problem)
     finally:
         _made.reset(token)
         for coroutine in (coroutine for coroutine, _ in made if _is_waiting(coroutine)):
             coroutine.close()
+
+
+def _missing_await(made: list[tuple[Coroutine[Any, Any, Any], str]]) -> str | None:
+    place = next((place for coroutine, place in made if _is_waiting(coroutine)), None)
+    return place and f"{place} was not awaited, so it did nothing; put `await` before it, in an `async def`"
 
 
 def await_hint(error: Exception) -> str | None:

@@ -87,6 +87,9 @@ export class Life {
   /** Call it as soon as the method has returned a result. */
   checkResult(what: string): void {
     if (this.#reads?.unsettled) throw new TypeError(`${what} has returned before one of its reads; await that read`);
+    if (this.#reads?.unawaited.size) {
+      throw new TypeError(`${what} has not awaited one of its reads; put \`await\` before get, list and listTimers`);
+    }
     if (!this.isDestroyed) for (const table of this.#used) table.checkUnchanged();
   }
 

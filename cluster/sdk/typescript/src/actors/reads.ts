@@ -28,10 +28,30 @@ export interface RowsFrame {
 
 const OPEN_MAX = 64;
 
+/** It notices whether anything waits for it, since `if (table.get(key))` would be true for a missing row. */
+class Reading<T> extends Promise<T> {
+  onAwait: (() => void) | undefined;
+
+  static override get [Symbol.species]() {
+    return Promise;
+  }
+
+  // biome-ignore lint/suspicious/noThenProperty: `await` calls this method of a subclass
+  override then<A = T, B = never>(
+    onValue?: ((value: T) => A | PromiseLike<A>) | null,
+    onError?: ((reason: unknown) => B | PromiseLike<B>) | null,
+  ): Promise<A | B> {
+    this.onAwait?.();
+    return super.then(onValue, onError);
+  }
+}
+
 /** Those of one turn. */
 export class Reads {
   /** How many of its reads the method has yet to get. */
   unsettled = 0;
+  /** Those that nothing has waited for. */
+  readonly unawaited = new Set<Promise<unknown>>();
   readonly #send: (fields: object) => number;
   readonly #signal: AbortSignal;
   readonly #open = new Map<number, PromiseWithResolvers<RowsFrame>>();
@@ -56,9 +76,12 @@ export class Reads {
       this.unsettled--;
       return this.#hasEnded && !this.#signal.aborted ? new Promise(() => {}) : undefined;
     });
+    const result = new Reading<T>((resolve) => resolve(tracked));
     // The method may await it only after another one.
-    tracked.catch(() => {});
-    return tracked;
+    result.catch(() => {});
+    this.unawaited.add(result);
+    result.onAwait = () => this.unawaited.delete(result);
+    return result;
   }
 
   async request(fields: object): Promise<RowsFrame> {
