@@ -17,6 +17,7 @@ import pytest
 from pydantic import AfterValidator, AliasChoices, BaseModel, Field, SecretStr
 
 from meshnode import Actor, Mesh, MeshError, Table, method
+from meshnode._network._connection import Connection
 from meshnode._worker._worker import Worker
 from meshnode.testing import FakeNode
 from turn_support import Frame, Turns, Wallet
@@ -306,11 +307,43 @@ async def test_a_turn_waits_while_an_older_node_would_drop_its_effects(action: C
     assert await script.turns.frames.get() == {"type": "stopped", "id": 1}
 
 
-async def test_a_worker_with_tables_does_not_serve_through_an_older_node(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_worker_with_tables_waits_for_the_upgrade_of_a_node_and_offers_it_nothing(
+    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    @(mesh := Mesh()).actor("/needy/{id}")
+    class Needy(Actor[Wallet]):
+        rows = Table(int, str)
+
+        @method
+        async def read(self) -> str | None:
+            return await self.rows.get(1)
+
+    offers: list[int] = []
+    send, check_node = Connection.send, Worker.check_node
+
+    def noting(connection: Connection, frame: Frame, *rest: Any, **options: Any) -> Any:
+        if frame["type"] == "hello":
+            offers.append(len(frame["actors"]))
+        return send(connection, frame, *rest, **options)
+
+    def as_older(worker: Worker, node: Any, welcome: Frame) -> MeshError | None:
+        return check_node(worker, node, {"features": ["actor_methods"]} if len(offers) <= 2 else welcome)
+
     monkeypatch.setattr("meshnode._worker._worker._NEW_MESH_SECONDS", 0)
-    worker = Worker.__new__(Worker)
-    worker.actors, worker._lacking_since = {"notes": Script().turns.activation._definition}, None
-    assert "0.8.0" in str(worker.check_node(None, {"features": ["actor_methods"]}))  # type: ignore[arg-type]
+    monkeypatch.setattr(Connection, "send", noting)
+    monkeypatch.setattr(Worker, "check_node", as_older)
+    async with FakeNode(mesh):
+        assert await mesh.ask(Needy.at("a").read()) is None
+    assert offers == [1, 0, 0, 1]
+    assert "older than meshnode 0.8.0, which the actor /needy/{id} needs" in caplog.text
+
+
+@pytest.mark.parametrize("use", [lambda rows: rows.get(1).text, lambda rows: [*rows.list()]])
+async def test_the_use_of_a_read_that_was_not_awaited_names_the_fix(use: Callable[[Any], Any]) -> None:
+    async def body(rows: Any, _: Any) -> None:
+        use(rows)
+
+    assert "was not awaited, so it did nothing; put `await`" in (await Script().run(body))["error"]["message"]
 
 
 async def test_hooks_and_migrations_cannot_write() -> None:

@@ -5,7 +5,16 @@ import { after, describe, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { Client, type Run } from "../src/index.ts";
 import { keyedDigest } from "../src/worker/grant.ts";
-import { type Agent, agent, type Context, MeshError, type StandardSchema, Worker } from "../src/worker/index.ts";
+import {
+  type Agent,
+  actor,
+  agent,
+  type Context,
+  MeshError,
+  method,
+  type StandardSchema,
+  Worker,
+} from "../src/worker/index.ts";
 import { startNode, until } from "./helpers.ts";
 
 const node = await startNode();
@@ -428,4 +437,27 @@ test("a worker connects twice before it gives up on a node without the features 
   await patient.ready;
   await patient.close();
   await assert.rejects(connect(2).ready, { code: "unsupported", message: "this SDK needs meshnode 0.7.0 or later" });
+});
+
+test("a worker that needs tables waits for the upgrade of a node of 0.7.0, and offers it nothing meanwhile", async () => {
+  const methods = { ping: method({ run: () => "pong" }) };
+  const needy = actor({ path: "/needy/{id}", state: { type: "object" }, user: "{id}", methods });
+  const [lines, offers] = [[] as string[], [] as number[]];
+  const worker = new Worker([needy], { ...options, log: (line) => lines.push(line) }, (send) => ({
+    send(frame) {
+      if (frame.type === "hello") offers.push((frame.actors as unknown[]).length);
+      send(frame);
+    },
+    admits(frame) {
+      if (frame.type === "welcome" && offers.length <= 3)
+        (frame.features as string[]).splice(0, Infinity, "actor_methods");
+      return true;
+    },
+  }));
+  workers.push(worker);
+  await worker.ready;
+  assert.deepEqual(offers, [1, 0, 0, 0, 1]);
+  assert.match(lines[0] ?? "", /older than meshnode 0\.8\.0, which the actor \/needy\/\{id\} needs .*; trying again$/);
+  assert.match(lines[1] ?? "", /has been upgraded/);
+  assert.equal(await client.actor(needy, "a").ping(), "pong");
 });

@@ -68,6 +68,8 @@ class Worker:
         self._inactive = {name for name, each in agents.items() if each.active_when and not each.active_when.initial}
         self._attachments: set[_Attachment] = set()
         self._lacking_since: float | None = None
+        self._outdated: set[str] = set()
+        """The nodes whose upgrade it waits for. It offers them nothing, or they would send it work to drop."""
         """When a `welcome` first lacked the feature that this SDK needs, unless a later one had it."""
         self._features = prepare_loop(asyncio.get_running_loop())
         self.task = asyncio.create_task(self._run())
@@ -103,15 +105,16 @@ class Worker:
 
     async def _stay_attached(self) -> None:
         failures = 0
+        reported: set[str] = set()
         while True:
             node, began = self._transport.nodes[0], time.monotonic()
             error = await self._attach(node)
             if time.monotonic() - began > 5:
                 failures = 0
-            is_news = failures <= len(self._transport.nodes) and error.message != getattr(
-                self.last_error, "message", ""
-            )
-            log.log(logging.WARNING if is_news or failures == 0 else logging.DEBUG, "%s; trying again", error)
+            if failures == 0:
+                reported.clear()
+            log.log(logging.DEBUG if error.message in reported else logging.WARNING, "%s; trying again", error)
+            reported.add(error.message)
             self.last_error = error
             self._transport.avoid(node)
             failures += 1
@@ -135,7 +138,11 @@ class Worker:
             raise denied from None
         except NETWORK_ERRORS as error:
             return unreachable(node, error)
-        connection.send(self._hello())
+        hello = self._hello()
+        if str(node) in self._outdated:
+            hello = {key: hello[key] for key in ("type", "protocol", "instance", "slots")}
+            hello |= {"agents": [], "actors": []}
+        connection.send(hello)
         attachment = _Attachment(self, node, connection)
         self._attachments.add(attachment)
         attachment.task.add_done_callback(lambda _: self._attachments.discard(attachment))
@@ -144,19 +151,23 @@ class Worker:
     def check_node(self, node: Address, welcome: Frame) -> MeshError | None:
         """Why the worker cannot serve through this node. A new mesh lacks the feature for a moment, so it waits."""
         features = welcome.get("features", ())
-        lacks_tables = _effects.FEATURE not in features and any(each.needs_tables for each in self.actors.values())
-        if _calls.FEATURE in features and not lacks_tables:
-            self._lacking_since = None
-            return None
-        self._lacking_since = self._lacking_since or time.monotonic()
-        if time.monotonic() - self._lacking_since < _NEW_MESH_SECONDS:
-            return ConnectionFailed(f"the mesh of the node at {node} has not turned its features on")
-        problem = "this SDK needs meshnode 0.7.0 or later"
-        if lacks_tables:
-            problem = (
-                "an actor with tables, `user`, `kept_events` or a method for browsers needs meshnode 0.8.0 or later"
-            )
-        return MeshError("unsupported", problem, hint="upgrade every node of the mesh")
+        if _calls.FEATURE not in features:
+            self._lacking_since = self._lacking_since or time.monotonic()
+            if time.monotonic() - self._lacking_since < _NEW_MESH_SECONDS:
+                return ConnectionFailed(f"the mesh of the node at {node} has not turned its features on")
+            problem = "this SDK needs meshnode 0.7.0 or later"
+            return MeshError("unsupported", problem, hint="upgrade every node of the mesh")
+        self._lacking_since = None
+        unserved = next((each for each in self.actors.values() if each.needs_tables), None)
+        if unserved is None or _effects.FEATURE in features:
+            if str(node) not in self._outdated:
+                return None
+            self._outdated.remove(str(node))
+            return ConnectionFailed(f"the node at {node} has been upgraded")
+        self._outdated.add(str(node))
+        need = f"the actor {unserved.path} needs for tables, `user`, `kept_events` or a method for browsers"
+        problem = f"the node at {node} is older than meshnode 0.8.0, which {need}"
+        return ConnectionFailed(problem, hint="upgrade every node of the mesh")
 
     async def wait_until_frozen(self, node: Address, connection: Connection) -> None:
         """Returns when the node has stopped responding while its machine keeps the connection, if there is another."""

@@ -100,6 +100,8 @@ export class Worker {
   readonly #connections = new Set<Connection>();
   readonly #welcome = Promise.withResolvers<void>();
   readonly #closing = Promise.withResolvers<void>();
+  /** The nodes whose upgrade it waits for. It offers them nothing, or they would send it work to drop. */
+  readonly #outdated = new Set<string>();
   #isClosing = false;
   #wasWelcomed = false;
   /** The welcomes in a row that have lacked a feature. */
@@ -175,9 +177,12 @@ export class Worker {
       throw error;
     }
     if (this.#isClosing) return await socket.close().then(() => new MeshError("canceled"));
-    const connection = new Connection(socket, node.url, this.#service);
+    const { type, protocol, instance, slots } = this.#service.hello;
+    const empty = { type, protocol, instance, slots, agents: [], actors: [] };
+    const hello = this.#outdated.has(node.url) ? empty : this.#service.hello;
+    const connection = new Connection(socket, node.url, { ...this.#service, hello });
     this.#connections.add(connection);
-    connection.onFrame = (frame) => frame.type === "welcome" && this.#greet(connection, frame);
+    connection.onFrame = (frame) => frame.type === "welcome" && this.#greet(connection, node.url, frame);
     const watch = this.#watch(connection, node, nodes);
     socket.closed.then(() => {
       clearInterval(watch);
@@ -186,24 +191,25 @@ export class Worker {
     return await connection.ending.promise;
   }
 
-  #greet(connection: Connection, { node, features }: Fields): void {
+  #greet(connection: Connection, url: string, { node, features }: Fields): void {
     const { definitions, actors, log } = this.#service;
     const offered = Array.isArray(features) ? features : [];
-    const isTooOld = !offered.includes("actor_methods");
-    const unserved = offered.includes("actor_tables")
-      ? undefined
-      : [...actors.values()].find((each) => each.needsTables);
-    if (isTooOld || unserved) {
+    if (!offered.includes("actor_methods")) {
       // A mesh that has just been created lacks the feature for a moment, so the worker connects once more.
       if (++this.#unfitWelcomes > 1) {
-        const message = isTooOld
-          ? "this SDK needs meshnode 0.7.0 or later"
-          : `the actor ${unserved?.path} needs meshnode 0.8.0 for \`tables\`, \`user\`, \`keptEvents\` or \`browser\``;
+        const message = "this SDK needs meshnode 0.7.0 or later";
         connection.ending.reject(new MeshError("unsupported", message, { hint: "upgrade the mesh" }));
       }
       return void connection.leave("is not ready for this SDK");
     }
     this.#unfitWelcomes = 0;
+    const unserved = [...actors.values()].find((each) => each.needsTables);
+    if (unserved && !offered.includes("actor_tables")) {
+      this.#outdated.add(url);
+      const need = `the actor ${unserved.path} needs for \`tables\`, \`user\`, \`keptEvents\` or \`browser\``;
+      return void connection.leave(`is older than meshnode 0.8.0, which ${need} (upgrade every node of the mesh)`);
+    }
+    if (this.#outdated.delete(url)) return void connection.leave("has been upgraded");
     this.#wasWelcomed = true;
     log(`serving ${[...definitions.keys(), ...actors.keys()].join(", ")} through the node ${node}`);
     this.#welcome.resolve();
