@@ -9,7 +9,8 @@ internal import MeshRaft
 extension DiskScan {
     /// In ascending order. The first has what is kept of migrations.
     private static let actorKinds: [(stored: UInt8, shown: Kind)] = [
-        (0x4D, .actors), (PartitionKeys.Kind.value.rawValue, .actors), (PartitionKeys.Kind.row.rawValue, .rows),
+        (PartitionKeys.Kind.aside.rawValue, .actors), (PartitionKeys.Kind.value.rawValue, .actors),
+        (PartitionKeys.Kind.row.rawValue, .rows),
     ]
     private static let actorPage = (count: 4_096, bytes: 256 << 10)
     /// Far less than a node may take for its answer.

@@ -30,7 +30,7 @@ extension PartitionKeys {
     static func stagedPiece(_ number: UInt8, of path: ActorPath) -> [UInt8] { self.aside(.staged, of: path) + [number] }
 
     /// Exists while the actor has named timers of an ended life.
-    static func endedTimers(of path: ActorPath) -> [UInt8] { [Kind.lifeFlag.rawValue] + path.description.utf8 }
+    public static func endedTimers(of path: ActorPath) -> [UInt8] { [Kind.lifeFlag.rawValue] + path.description.utf8 }
 
     /// Exists once the partition has had a key of `Kind.replyOwner`.
     static let hasReplyOwners: [UInt8] = [Kind.lifeFlag.rawValue]

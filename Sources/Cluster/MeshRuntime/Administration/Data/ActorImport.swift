@@ -35,16 +35,16 @@ struct ActorImport {
 
     func run(_ pieces: [[UInt8]]) async throws -> ImportResult {
         if let refusal = self.node.surroundings.refusalOfNewWork { throw refusal }
+        let zones = self.node.hosted.kinds.installed.zones.withLock { $0 }
         var result = ImportResult()
         var pending: [Numbered] = []
         for (index, json) in pieces.enumerated() {
             do throws(JSONFields.Mistake) {
-                let piece = try ImportPiece(json)
+                let piece = try ImportPiece(json, zones: zones)
                 guard !piece.path.isReserved else { throw JSONFields.Mistake("it is a built-in actor") }
                 guard self.node.definition(of: piece.path) != nil else {
                     throw JSONFields.Mistake("no actor type has this path; start its worker, or apply its definition")
                 }
-                for zone in piece.zones { try self.check(zone: zone) }
                 pending.append((index, piece))
             } catch { result.refused.append(ImportResult.Refused(index: index, reason: error.description)) }
         }
@@ -59,13 +59,6 @@ struct ActorImport {
         }
         result.refused += pending.map { ImportResult.Refused(index: $0.index, reason: "it is busy; try again") }
         return result
-    }
-
-    private func check(zone: String) throws(JSONFields.Mistake) {
-        let zones = self.node.hosted.kinds.installed.zones.withLock { $0 }
-        do { try zones.check(zone) } catch {
-            throw JSONFields.Mistake("a timer has an \(error.message)")
-        }
     }
 
     /// Returns the pieces to try again.

@@ -12,8 +12,7 @@ struct ExportPage {
     private static let bytesMax = 64 << 10
     /// The order of an actor's entries.
     private static let kinds: [UInt8] =
-        [PartitionKeys.endedTimersKind]
-        + [PartitionKeys.Kind.busyActor, .idleActor, .value, .timer, .message, .row].map(\.rawValue)
+        [PartitionKeys.Kind.lifeFlag, .busyActor, .idleActor, .value, .timer, .message, .row].map(\.rawValue)
 
     let reads: [StateRead]
 
@@ -59,7 +58,9 @@ struct ExportPage {
 
     /// Nil for an actor without records.
     private static func element(of path: ActorPath, _ entries: [StorageEntry]) throws -> [UInt8]? {
-        guard entries.first?.key.first != PartitionKeys.endedTimersKind else { return Self.paged(path.description) }
+        guard entries.first?.key.first != PartitionKeys.Kind.lifeFlag.rawValue else {
+            return Self.paged(path.description)
+        }
         let writer = ActorRecords(of: path)
         var json = Array(#"{"path":"\#(path)","records":["#.utf8)
         let start = json.count

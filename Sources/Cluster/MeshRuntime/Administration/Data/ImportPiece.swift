@@ -18,10 +18,8 @@ struct ImportPiece: Sendable {
     private(set) var part: Part?
     private(set) var changes: [StateChange] = []
     private(set) var timers: [TimerChange] = []
-    /// The time zones of its timers.
-    private(set) var zones: Set<String> = []
 
-    init(_ json: [UInt8]) throws(JSONFields.Mistake) {
+    init(_ json: [UInt8], zones: TimeZones) throws(JSONFields.Mistake) {
         var fields = try JSONFields(json, of: "the actor")
         self.path = try fields.path("path", of: "the actor")
         if let part = fields.value("part") { self.part = try Self.part(part) }
@@ -29,7 +27,7 @@ struct ImportPiece: Sendable {
             throw JSONFields.Mistake("'records' must be a list with at least one record")
         }
         try fields.end()
-        for range in records { try self.add(Array(list[range])) }
+        for range in records { try self.add(Array(list[range]), zones: zones) }
         // A part needs one more change for its mark.
         guard self.changes.count < Turn.changesMax, self.timers.count <= Turn.timersMax else {
             throw JSONFields.Mistake(
@@ -52,7 +50,7 @@ struct ImportPiece: Sendable {
         return part
     }
 
-    private mutating func add(_ record: [UInt8]) throws(JSONFields.Mistake) {
+    private mutating func add(_ record: [UInt8], zones: TimeZones) throws(JSONFields.Mistake) {
         var fields = try JSONFields(record, of: "a record")
         if let path = fields.value("path"), Self.text(path).flatMap({ try? ActorPath($0) }) != self.path {
             throw JSONFields.Mistake("a record has another path")
@@ -62,10 +60,7 @@ struct ImportPiece: Sendable {
         switch fields.value("type").flatMap(Self.text) {
         case "state": self.changes.append(try Self.value(&fields))
         case "row": self.changes.append(try Self.row(&fields))
-        case "timer":
-            var copy = fields
-            if let zone = copy.value("timezone").flatMap(Self.text) { self.zones.insert(zone) }
-            self.timers.append(try Self.timer(&fields))
+        case "timer": self.timers.append(try Self.timer(&fields, zones: zones))
         case "message": throw JSONFields.Mistake("waiting messages cannot be imported")
         case let type: throw JSONFields.Mistake("a record has the unknown type '\(printable(type ?? "").prefix(64))'")
         }
@@ -120,7 +115,7 @@ struct ImportPiece: Sendable {
     }
 
     /// Its name and its rhythm are read as those of a turn's timer. It keeps the time at which it is due.
-    private static func timer(_ fields: inout JSONFields) throws(JSONFields.Mistake) -> TimerChange {
+    private static func timer(_ fields: inout JSONFields, zones: TimeZones) throws(JSONFields.Mistake) -> TimerChange {
         guard let due = try fields.number("due_ms", in: 0...UInt64(Int64.max)) else {
             throw JSONFields.Mistake("a timer needs 'due_ms'")
         }
@@ -129,9 +124,14 @@ struct ImportPiece: Sendable {
             fields.value(name).map { (name: name, json: #""\#(name)":"# + String(decoding: $0, as: UTF8.self)) }
         }
         if members.allSatisfy({ $0.name == "name" }) { members.append(("at_ms", #""at_ms":\#(due)"#)) }
-        let timer = try TurnAnswer.Timer(Array("{\(members.map(\.json).joined(separator: ","))}".utf8), of: "a timer")
+        var timer = try TurnAnswer.Timer(Array("{\(members.map(\.json).joined(separator: ","))}".utf8), of: "a timer")
         var setAt = due - min(due, 1)
         if case .every(let interval) = timer.rhythm { setAt = due - min(due, interval) }
+        if let zone = timer.zone {
+            do throws(MeshError) { timer.offsets = try zones.offsets(of: zone, from: setAt) ?? .utc } catch {
+                throw JSONFields.Mistake("a timer has an \(error.message)")
+            }
+        }
         guard case .set(_, _, let schedule, _) = timer.change(at: setAt) else {
             throw JSONFields.Mistake("the timer \(printable(timer.name)) is never due")
         }

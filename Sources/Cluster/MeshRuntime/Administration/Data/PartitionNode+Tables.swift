@@ -16,9 +16,6 @@ struct ActorPresence: Sendable {
 }
 
 extension PartitionKeys {
-    /// With a path, the key that exists while a destroyed actor's last named timers are being removed.
-    static let endedTimersKind: UInt8 = 0x4C
-
     /// Where the tables of users begin. The reserved ones begin with `$`, which sorts before their names.
     static func firstUserRow(of path: ActorPath, _ life: ActorLife) -> [UInt8] {
         self.rows(of: path, life) + [UInt8(ascii: "$") + 1]
@@ -37,7 +34,7 @@ extension PartitionNode {
     ) async throws -> (life: ActorLife?, lists: [[StorageEntry]]) {
         var life = guess
         for _ in 0..<Self.lifeTriesMax {
-            let ending = StateRead.key([PartitionKeys.endedTimersKind] + path.description.utf8)
+            let ending = StateRead.key(PartitionKeys.endedTimers(of: path))
             var lists = try await self.readAsLeader(
                 ActorRecords.versionReads(of: path) + reads(life) + [ending], of: self.partition(of: path))
             guard lists.removeLast().isEmpty else {
