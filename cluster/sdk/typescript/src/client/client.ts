@@ -130,7 +130,9 @@ export class Client {
     checkOptions(options, "url token data caFile namespace", "a client");
     const { token } = options;
     if (typeof (token ?? "") !== "string" && typeof token !== "function") {
-      throw new TypeError("`token` must be a string, or a function that returns one; pass the function, not its promise");
+      throw new TypeError(
+        "`token` must be a string, or a function that returns one; pass the function, not its promise",
+      );
     }
     this.#transport =
       typeof token === "function"
