@@ -56,6 +56,8 @@ extension PartitionLead {
         guard let slot = self.slots[path], let pending = self.repairs[path] else { return }
         self.interrupt(path, slot, into: &effects)
         guard case .dormant = slot.phase, slot.unapplied == 0 else { return }
+        // The sweep of an ended life's timers would take the imported ones too. Its end brings the actor here again.
+        if case .importing = pending.repair, state.lifeFlags.endedTimers.contains(path) { return }
         if pending.isBurying, case .skip(let offset, _, _) = pending.repair {
             guard state.actor(path)?.contains(offset) == true else {
                 return self.endRepair(of: path, with: .repaired, into: &effects)
