@@ -33,5 +33,6 @@ extension RunRecord {
 extension MeshError {
     package static let sessionOfAnotherUser = MeshError(
         .conflict, "the session belongs to another user",
-        hint: "give each user sessions of their own, or name no user in a conversation that people share")
+        hint: "give each user sessions of their own, or name no user in a conversation that people share; "
+            + "an actor that tokens call must name one user for all of them in ctx.start, such as its own path")
 }
