@@ -154,6 +154,14 @@ class Lives(MeshCase):
         self.call(closed, "close")
         self.post("send", main, "fail", text="secret")
         wait_until("there is a dead letter", lambda: self.dead_letters(main))
+        self.assertIn("secret", self.dead_letters(main)[0]["reason"])
+
+        def logged():
+            lines = self.succeed(self.alpha.command("logs", "--all")).stdout.splitlines()
+            return [line for line in lines if "it is a dead letter now" in line and main in line]
+
+        wait_until("the node has logged it", logged)
+        self.assertNotIn("secret", str(logged()))
         self.succeed(self.alpha.command("state", "set", main, "lines", '["secret"]'))
         wait_until(
             "the runs have ended", lambda: {self.get(f"/v1/runs/{run}")["status"] for run in runs[2:]} == {"completed"}

@@ -61,7 +61,14 @@ extension PartitionLead {
         _ error: MeshError, about source: TurnSource, at path: ActorPath, into effects: inout Effects
     ) {
         guard !source.envelope.isErrorHeard else { return }
-        effects.put(.noted(.unheardError(path, source.envelope.message.id, reason: error.message, isDeadLetter: false)))
+        let reason = self.loggable(error.message, of: path)
+        effects.put(.noted(.unheardError(path, source.envelope.message.id, reason: reason, isDeadLetter: false)))
+    }
+
+    /// A handler's error may quote its end user, and an erasure cannot reach what the node has printed.
+    private func loggable(_ reason: String, of path: ActorPath) -> String {
+        guard self.slots[path]?.kind.methods?.isPersonal == true else { return reason }
+        return "not logged for an end user's actor; see the worker's log or the dead letter"
     }
 
     private func attempts(of source: TurnSource, at path: ActorPath, over state: PartitionState) -> Int {
@@ -180,11 +187,12 @@ extension PartitionLead {
         case .retrying where failure.disposition == .unburied: break
         case .retrying(let attempts):
             self.tally.retried += 1
-            effects.put(.noted(.retried(failure.path, id, attempts: attempts, reason: failure.error.message)))
+            let reason = self.loggable(failure.error.message, of: failure.path)
+            effects.put(.noted(.retried(failure.path, id, attempts: attempts, reason: reason)))
         case .deadLetter:
             self.tally.deadLetters += 1
             self.tally.ended(.failed(failure.error))
-            let (path, reason) = (failure.path, failure.error.reason)
+            let (path, reason) = (failure.path, self.loggable(failure.error.reason, of: failure.path))
             let note: LeadNote =
                 failure.isUnheardError
                 ? .unheardError(path, id, reason: reason, isDeadLetter: true) : .deadLetter(path, id, reason: reason)
