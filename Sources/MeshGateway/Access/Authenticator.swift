@@ -12,9 +12,13 @@ struct Authenticator: Sendable {
     let token: BearerToken?
     let hasTLS: Bool
 
+    /// A page gets this too, when its token is missing or is too damaged to be recognized.
+    private static let credentialHint =
+        "a web page needs a token that its backend creates with POST /v1/tokens, and must never hold a key; "
+        + "a server sends 'Authorization: Bearer' with an API key, or with the content of DATA/admin.token"
+
     static let missingCredential = MeshError(
-        .unauthenticated, "this listener requires a token",
-        hint: "send 'Authorization: Bearer' with an API key, or with the content of DATA/admin.token")
+        .unauthenticated, "this listener requires a token", hint: Self.credentialHint)
 
     func lacksCredential(_ headers: HTTPFields) -> Bool { self.token != nil && !headers.contains(.authorization) }
 
@@ -112,9 +116,7 @@ struct Authenticator: Sendable {
                 return credential
             }
         }
-        throw MeshError(
-            .unauthenticated, "the token is not valid for this node",
-            hint: "use an API key, or the content of DATA/admin.token on the node's machine")
+        throw MeshError(.unauthenticated, "the token is not valid for this node", hint: Self.credentialHint)
     }
 
     /// Tells an OAuth client where to get a token (RFC 6750, RFC 9728).

@@ -1,6 +1,10 @@
 internal import HTTPTypes
 internal import Hummingbird
+internal import Logging
+internal import MeshAPI
+internal import MeshCore
 internal import MeshJournal
+internal import Synchronization
 
 /// Decides which web pages may use one listener.
 struct Origins: Sendable {
@@ -73,12 +77,23 @@ struct CORSHeaders: RouterMiddleware {
 }
 
 /// Refuses a request from a page that is not allowed, and answers the preflight request of one that is.
-struct OriginCheck: RouterMiddleware {
-    let origins: Origins
+final class OriginCheck: RouterMiddleware {
+    private let origins: Origins
+    private let began = ContinuousClock.now
+    private let logLimit = Mutex(RateLimit(pause: .seconds(10), burst: 10))
+
+    init(origins: Origins) { self.origins = origins }
 
     @concurrent
     func handle(_ request: Request, context: GatewayContext, next: Next) async throws -> Response {
-        try self.origins.checkOrigin(of: request)
+        do { try self.origins.checkOrigin(of: request) } catch {
+            // The browser hides this response from the page.
+            let now = Instant(nanoseconds: 0) + (ContinuousClock.now - self.began)
+            if self.logLimit.withLock({ $0.allows(at: now) }) {
+                context.logger.warning("\(printable(error.message))", metadata: ["hint": "\(error.hint)"])
+            }
+            throw error
+        }
         guard request.method == .options, request.headers[.origin] != nil,
             let method = request.headers[.accessControlRequestMethod]
         else { return try await next(request, context) }

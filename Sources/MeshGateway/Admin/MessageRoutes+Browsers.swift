@@ -47,6 +47,7 @@ extension MeshError {
             case .deadlineExceeded: "the actor did not answer before the deadline"
             case .handlerFailed, .internalError: "the actor could not finish this"
             }
-        return MeshError(self.code, message, accepted: self.accepted, retryAfter: self.retryAfter)
+        let hint = self.code == .handlerFailed ? "the worker's log has the cause" : ""
+        return MeshError(self.code, message, hint: hint, accepted: self.accepted, retryAfter: self.retryAfter)
     }
 }

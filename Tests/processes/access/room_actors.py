@@ -43,8 +43,8 @@ class Room(Actor[Log]):
         self.ctx.send(Room.at("acme", name).post(needs))
 
     @method(browser=True)
-    async def begin(self, agent: str, input: Any = None) -> str:
-        return self.ctx.start(agent, input)
+    async def begin(self, agent: str, input: Any = None, session: str | None = None, user: str | None = None) -> str:
+        return self.ctx.start(agent, input, session=session, user=user)
 
 
 @mesh.actor("/vaults/{name}")

@@ -329,10 +329,31 @@ class Rooms(AccessCase):
         refusal = self.call(token, "post", 422, needs="nothing")["error"]
         self.assertEqual(refusal, self.call(self.backend, "post", 422, needs="nothing")["error"])
         self.assertIn("marker-fault", str(self.call(self.backend, "fail", 502)))
-        fault = {"code": "handler_failed", "message": "the actor could not finish this", "hint": "", "accepted": "yes"}
+        fault = {"code": "handler_failed", "message": "the actor could not finish this", "accepted": "yes"}
+        fault["hint"] = "the worker's log has the cause"
         self.assertEqual(self.call(token, "fail", 502)["error"], fault)
         with self.page(token) as frames:
             self.assertEqual(frames.ask(self.frame("fail"))[0]["body"]["error"], fault)
+
+    def test_a_page_with_a_bad_token_is_sent_to_its_backend(self) -> None:
+        for token in self.token()[:-9], self.token()[2:], "undefined":
+            self.assertIn("backend", self.call(token, "post", 401)["error"]["hint"])
+
+    def test_a_refused_origin_is_logged_at_a_limited_rate(self) -> None:
+        token = self.token()
+        for _ in range(40):
+            self.call(token, "post", 403, headers={"Origin": "https://unlisted.example"})
+        self.assertIn(self.succeed(self.node.command("logs")).stdout.count("https://unlisted.example"), range(1, 40))
+
+    def test_tokens_share_a_session_under_one_named_user(self) -> None:
+        flow, ann, bob = self.flow([{"approval": "Sure?"}]), self.token(), self.token("bob")
+        run = self.call(ann, "begin", agent=flow, session="own")
+        wait_until("it asks", lambda: self.get(f"/v1/runs/{run}")["questions"])
+        self.call(bob, "begin", agent=flow, session="own")
+        self.assertIn("name one user for all of them in ctx.start", self.dead_letters("/meshnode/starter", 1)[-1]["reason"])
+        for token in ann, bob:
+            run = self.call(token, "begin", agent="visit", input=self.name, session="shared", user=self.room)
+            wait_until("it ends", lambda run=run: self.get(f"/v1/runs/{run}")["status"] == "completed")
 
     def test_each_user_has_a_rate(self) -> None:
         first, second, other = (self.token(user, requests_per_minute=4) for user in ("ann", "ann", "bob"))
