@@ -112,6 +112,7 @@ public struct MeshWorker: Service {
                 var index = 0
                 var failures = 0
                 var wasWelcomed = false
+                var reported: [String] = []
                 while true {
                     let address = addresses[index]
                     let pause = Failover.pause(failures: failures, nodes: addresses.count)
@@ -123,8 +124,9 @@ public struct MeshWorker: Service {
                     if ending.isFinal || ending.isDenied && !wasWelcomed { throw ending.reason }
                     failures = ending.lasted ?? .zero > .seconds(5) ? 1 : failures + 1
                     index = (index + 1) % addresses.count
-                    self.logger.log(
-                        level: failures <= addresses.count ? .warning : .debug, "\(ending.reason); trying again")
+                    let isNews = failures == 1 || !reported.contains(ending.reason.message)
+                    if isNews { reported = (failures == 1 ? [] : reported.suffix(63)) + [ending.reason.message] }
+                    self.logger.log(level: isNews ? .warning : .debug, "\(ending.reason); trying again")
                 }
             }
         } onGracefulShutdown: {
@@ -179,6 +181,7 @@ struct WorkerSetup: Sendable {
     let client: NodeClient
     let drainTimeout: Duration
     let logger: Logger
+    let outdated = OutdatedNodes()
     /// Takes the results if the connection checks the code instead of serving it.
     var checks: Inbox<RunCheck>?
 }

@@ -85,6 +85,11 @@ final class WorkerConnection: Sendable {
         } catch { return endings.add(Ending(reason: AgentError(thrown: error))) }
         let worker = WorkerConnection(connection, setup, endings)
         var hello = setup.hello
+        if setup.outdated.contains(address) {
+            hello = hello.filter { ["type", "protocol", "instance", "slots"].contains($0.key) }
+            hello["agents"] = .array([])
+            hello["actors"] = .array([])
+        }
         hello["clock"] = .integer(Int(HeldGrant.clock))
         do { try worker.writer.send(hello) } catch { return worker.end(error, isFinal: true) }
         try await withGracefulShutdownHandler {
@@ -197,15 +202,22 @@ final class WorkerConnection: Sendable {
         }
     }
 
-    private func check(features: [String]) throws(NodeTooOld) {
+    private func check(features: [String]) throws {
         guard features.contains(ServedActor.feature) else {
             throw NodeTooOld(needed: "this SDK needs meshnode 0.7.0 or later")
         }
+        let node = self.connection.address
         guard !features.contains(ServedActor.tablesFeature),
             let actor = self.setup.actors.values.first(where: \.needsTables)
-        else { return }
-        throw NodeTooOld(
-            needed: "the tables, user, keptEvents or browser methods of \(actor.name) need meshnode 0.8.0 or later")
+        else {
+            guard self.setup.outdated.remove(node) else { return }
+            throw AgentError(.connectionFailed, "the node at \(node.description) has been upgraded")
+        }
+        let needed = "the tables, user, keptEvents or browser methods of \(actor.name) need meshnode 0.8.0 or later"
+        guard self.setup.checks == nil else { throw NodeTooOld(needed: needed) }
+        self.setup.outdated.insert(node)
+        throw AgentError(
+            .connectionFailed, "the node at \(node.description) is too old: \(needed)", hint: "upgrade all nodes")
     }
 
     /// While it gets `busy`, the node lets no other run take the place of a canceled one whose code still executes.
