@@ -183,7 +183,6 @@ struct ProjectService: ProjectControl {
 }
 
 extension MeshError {
-    var isChangedMeanwhile: Bool { self.message.contains(MeshPlacement.DefinitionTable.changedMeanwhile.message) }
     var isTemporary: Bool { [.unavailable, .overloaded, .deadlineExceeded].contains(self.code) }
 
     static func unreadableVariables(of project: String) -> MeshError {

@@ -300,3 +300,7 @@ extension ActorDefinition {
         return isEnd(first) && isEnd(last) && bytes.allSatisfy { isEnd($0) || $0 == UInt8(ascii: "-") }
     }
 }
+
+extension MeshError {
+    package var isChangedMeanwhile: Bool { self.message.contains(DefinitionTable.changedMeanwhile.message) }
+}

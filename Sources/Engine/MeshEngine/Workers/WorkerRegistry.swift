@@ -4,6 +4,7 @@ internal import MeshDocuments
 public import MeshJournal
 public import MeshPlacement
 internal import MeshRuns
+internal import MeshStore
 public import MeshWorkers
 
 /// The contract of an agent that workers execute. It is the stored spec of a definition of the kind `Function`.
@@ -277,8 +278,21 @@ public struct WorkerRegistry: Sendable {
             }
             return (Contracts(), [])
         }
-        let specs = try agents.map { try self.spec(from: $0, worker: hello.worker, as: caller) }
-        let own = try actors.map { try self.definition(ofActor: $0, worker: hello.worker, in: namespace) }
+        var backoff = PollBackoff(for: .seconds(10))
+        while true {
+            do { return try await self.storeContracts(of: hello, as: caller) } catch let error as MeshError
+                where error.isChangedMeanwhile
+            {
+                guard try await backoff.wait() else { throw MeshError(.unavailable, error.message, hint: error.hint) }
+            }
+        }
+    }
+
+    /// Fails if one of the definitions changes meanwhile, so that it overwrites no pin.
+    private func storeContracts(of hello: WorkerHello, as caller: Caller) async throws -> (Contracts, [String]) {
+        let (basis, namespace) = (self.mesh.allDefinitions, caller.namespace)
+        let specs = try (hello.agents ?? []).map { try self.spec(from: $0, worker: hello.worker, as: caller) }
+        let own = try (hello.actors ?? []).map { try self.definition(ofActor: $0, worker: hello.worker, in: namespace) }
         let definitions =
             try specs.map { try Self.definition(of: self.specToStore(for: $0, isNew: true)) }
             + own.map { self.definitionToStore(forActor: $0, isNew: true) }
@@ -300,12 +314,12 @@ public struct WorkerRegistry: Sendable {
             if existing != definition, !isDeployed { changed.append(definition) }
         }
         try await self.preview(specs.map(Self.definition))
-        if !self.hub.isRetired(hello) { try await self.store(changed, ofWorkerWith: own) }
+        if !self.hub.isRetired(hello) { try await self.store(changed, madeFrom: basis, ofWorkerWith: own) }
         return (Contracts(agents: specs, actors: own), definitions.map(\.name))
     }
 
     /// Stores the definitions that a new worker changes, unless one of its actors would hide a stored value.
-    private func store(_ changed: [ActorDefinition], ofWorkerWith actors: [ActorDefinition]) async throws {
+    private func store(_ changed: [ActorDefinition], madeFrom basis: DefinitionTable, ofWorkerWith actors: [ActorDefinition]) async throws {
         guard !changed.isEmpty else { return }
         for actor in actors where changed.contains(where: { $0.name == actor.name }) {
             guard self.storedActor(atPathOf: actor)?.name == actor.name else { continue }
@@ -314,7 +328,7 @@ public struct WorkerRegistry: Sendable {
                 throw MeshError(error.code, error.message, hint: "\(error.hint); \(other)")
             }
         }
-        do { try await self.apply(changed) } catch let error as MeshError where error.code == .conflict {
+        do { try await self.update(changed, basis) } catch let error as MeshError where error.code == .conflict && !error.isChangedMeanwhile {
             throw self.offeringOldName(in: error, for: actors)
         }
     }
