@@ -32,6 +32,8 @@ enum LeadWork: Sendable {
                 + turn.timers.reduce(0) { $0 + $1.bodyByteCount + 512 }
         case .failure(let failure, let message):
             512 + 2 * (failure.error.cause?.details.utf8.count ?? 0) + (message.envelope.callbacks?.onError?.count ?? 0)
+        case .deadLetters(.purgeClosing(let numbers, let closings), _):
+            closings.reduce(512 + 8 * numbers.count) { $0 + 128 + $1.letter.path.description.utf8.count }
         case .grant, .release, .acknowledge, .session, .timer, .deadLetters: 512
         }
     }

@@ -66,6 +66,20 @@ extension PartitionLead {
         return true
     }
 
+    /// Adds to a purge the messages that close its letters' callbacks. Their actors' records would otherwise stay.
+    mutating func closingCallbacks(in command: DeadLetterCommand, over state: PartitionState) -> DeadLetterCommand {
+        guard case .purge(let numbers) = command else { return command }
+        var holding: [UInt64] = []
+        var closings: [OutgoingLetter] = []
+        for number in numbers where !holding.contains(number) {
+            guard let held = state.deadLetters.find(number)?.heldCallback else { continue }
+            let envelope = Envelope(closingCallbackOf: held.life, id: MessageID(using: &self.random))
+            holding.append(number)
+            closings.append(OutgoingLetter(to: self.placement.partition(of: held.path), Letter(held.path, envelope)))
+        }
+        return closings.isEmpty ? command : .purgeClosing(holding + numbers.filter { !holding.contains($0) }, closings)
+    }
+
     /// Pauses the actor if there is none.
     private mutating func hasRoomForDeadLetter(of path: ActorPath, over state: PartitionState, at now: Instant) -> Bool
     {

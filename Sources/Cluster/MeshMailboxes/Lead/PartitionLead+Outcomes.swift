@@ -72,6 +72,9 @@ extension PartitionLead {
         case (.patch(let turn), .turn(let outcome)): self.patched(turn.path, outcome, into: &effects)
         case (.deadLetters(_, let requester), .deadLetters(let numbers)):
             effects.put(.answer(requester, .deadLetters(numbers)))
+        case (.deadLetters(_, let requester), .purged(let numbers, let outbox)):
+            effects.put(.answer(requester, .deadLetters(numbers)))
+            self.stepOutbox(.stored(outbox), over: state, at: context.now, into: &effects)
         default: preconditionFailure("\(outcome) is not the outcome of \(work)")
         }
     }

@@ -135,6 +135,7 @@ public struct PartitionLead: GroupLead {
             self.receive(delivery, from: route, over: state, in: context, into: &effects)
         case .delivered(let answer): self.stepOutbox(.answered(answer), over: state, at: context.now, into: &effects)
         case .deadLetters(let command, let requester):
+            let command = self.closingCallbacks(in: command, over: state)
             self.gather(.deadLetters(command, requester), for: requester, into: &effects)
         case .erase(let path, let requester): self.erase(path, for: requester, into: &effects)
         case .repair(let path, let repair, let requester):

@@ -66,6 +66,7 @@ public enum CommandOutcome: Hashable, Sendable {
     case timer(TimerOutcome)
     /// The numbers that were there.
     case deadLetters([UInt64])
+    case purged([UInt64], outbox: [OutboxNumber])
 }
 
 public enum EnqueueOutcome: Hashable, Sendable {

@@ -13,6 +13,12 @@ public struct DeadLetterRecord: Hashable, Sendable {
         case kept = 2
     }
 
+    /// A callback that stays open for a replay of the letter.
+    struct HeldCallback: Hashable, Sendable {
+        var path: ActorPath
+        var life: ActorLife
+    }
+
     public var path: ActorPath
     public var id: MessageID
     public var sender: String
@@ -24,6 +30,8 @@ public struct DeadLetterRecord: Hashable, Sendable {
     /// The size of the encoded envelope.
     public var byteCount: UInt64
     public var quota: Quota
+    /// Only a `kept` letter has one. Its life exists only past the version gate.
+    var heldCallback: HeldCallback?
 
     public init(
         path: ActorPath, id: MessageID, sender: String, reason: String, failures: UInt16, wallClock: UInt64,
@@ -49,6 +57,10 @@ public struct DeadLetterRecord: Hashable, Sendable {
         writer.write(self.wallClock)
         writer.write(self.byteCount)
         if self.quota != .standard { writer.write(self.quota.rawValue) }
+        if let held = self.heldCallback {
+            writer.write(held.path)
+            held.life.write(to: &writer)
+        }
         return writer.bytes
     }
 
@@ -68,6 +80,9 @@ public struct DeadLetterRecord: Hashable, Sendable {
             }
             self.quota = quota
         }
+        if reader.remaining > 0 {
+            self.heldCallback = HeldCallback(path: try reader.actorPath(), life: try ActorLife.read(from: &reader))
+        }
         try reader.end()
     }
 }
@@ -79,6 +94,7 @@ struct DeadLetterTable: Sendable {
         var path: ActorPath
         var byteCount: UInt64
         var quota: DeadLetterRecord.Quota
+        var heldCallback: DeadLetterRecord.HeldCallback?
     }
 
     private struct Usage: Sendable {
@@ -118,7 +134,7 @@ struct DeadLetterTable: Sendable {
     }
 
     mutating func append(_ record: DeadLetterRecord, as number: UInt64) {
-        let entry = Entry(number: number, path: record.path, byteCount: record.byteCount, quota: record.quota)
+        let entry = Entry(number: number, path: record.path, byteCount: record.byteCount, quota: record.quota, heldCallback: record.heldCallback)
         precondition(
             self.entries.last.map { $0.number < entry.number } ?? true, "dead letter \(entry.number) is not new")
         self.entries.append(entry)

@@ -219,4 +219,6 @@ public enum DeadLetterCommand: Hashable, Sendable {
     /// Back to the end of the mailbox of this actor; one that lies there under another path is left alone.
     case replay(ActorPath, [UInt64])
     case purge([UInt64])
+    /// The leader makes this of a `purge`. The messages close the callbacks that the first of the letters hold.
+    case purgeClosing([UInt64], [OutgoingLetter])
 }

@@ -90,10 +90,11 @@ extension PartitionState {
             case .keptDeadLetter: .kept
             case .deadLetter, .retry, .unburied, .expired: .standard
             }
-        let record = DeadLetterRecord(
+        var record = DeadLetterRecord(
             path: failure.path, id: envelope.message.id, sender: envelope.message.sender, reason: failure.reason,
             failures: failures, wallClock: wallClock, byteCount: UInt64(body.count), quota: quota)
         // A replay must still find the life.
+        if quota == .kept { record.heldCallback = self.callback(heldBy: envelope, at: failure.path) }
         self.countCallbacks(1, of: envelope.calledLife, at: failure.path)
         self.totals.nextDeadLetter += 1
         self.deadLetters.append(record, as: number)
@@ -115,6 +116,15 @@ extension PartitionState {
             self.deleteDeadLetter(number)
             return true
         }
+    }
+
+    /// `closings` belong to the first numbers. Each leaves only if its letter is still there.
+    mutating func purge(_ numbers: [UInt64], closing closings: [OutgoingLetter], of entry: inout AppliedEntry)
+        -> CommandOutcome
+    {
+        let purged = self.purge(numbers)
+        let letters = zip(numbers, closings).filter { purged.contains($0.0) }.map(\.1)
+        return .purged(purged, outbox: self.send(letters, of: &entry))
     }
 
     /// Back into the mailbox, as new as it can be: without its deadline, and nobody waits for it, for whoever did was told

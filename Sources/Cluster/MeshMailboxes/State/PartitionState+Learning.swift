@@ -229,6 +229,7 @@ private struct Needs {
             for name in names { self.add(PartitionKeys.timer(path, .named(name))) }
         case .deliver(let delivery): for letter in delivery.letters { self.add(letter) }
         case .outboxAck, .openSession, .deadLetters(.purge): break
+        case .deadLetters(.purgeClosing(_, let closings)): self.add(closings)
         case .timerFired(let fired):
             self.add(fired.path)
             self.add(PartitionKeys.timer(fired.path, fired.timer))

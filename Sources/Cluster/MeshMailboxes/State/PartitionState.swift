@@ -153,6 +153,8 @@ public struct PartitionState: ReplicatedState {
         case .deadLetters(.replay(let path, let numbers)):
             return .deadLetters(self.replay(numbers, to: path, of: &entry))
         case .deadLetters(.purge(let numbers)): return .deadLetters(self.purge(numbers))
+        case .deadLetters(.purgeClosing(let numbers, let closings)):
+            return self.purge(numbers, closing: closings, of: &entry)
         }
     }
 

@@ -150,6 +150,7 @@ struct ModelPartition {
             self.sessions[id] = (self.logTime, 0)
             return .session(id)
         case .timerFired(let fired): return .timer(self.fire(fired))
+        case .deadLetters(.purgeClosing): preconditionFailure("the model has no lives")
         case .deadLetters(.purge(let numbers)):
             return .deadLetters(
                 numbers.filter { number in

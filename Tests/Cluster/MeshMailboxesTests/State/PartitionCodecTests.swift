@@ -50,6 +50,7 @@ import Testing
             .timerFired(TimerFired(path: path("/a"), timer: .named("t"), occurrence: 3, effect: .track)),
             .timerFired(TimerFired(path: path("/a"), timer: .named("t"), occurrence: 0, effect: .discard)),
             .deadLetters(.replay(path("/a"), [1, 2])), .deadLetters(.purge([3])),
+            .deadLetters(.purgeClosing([3, 4], [])),
         ]
     }()
 

@@ -17,6 +17,7 @@ extension PartitionCommand {
         case timerFired = 10
         case replay = 11
         case purge = 12
+        case purgeClosing = 28
         case timerCoalesced = 20
         case timerDiscarded = 21
         case timerTracked = 22
@@ -153,6 +154,10 @@ extension PartitionCommand {
         case .deadLetters(.purge(let numbers)):
             writer.write(Kind.purge.rawValue)
             writer.write(numbers)
+        case .deadLetters(.purgeClosing(let numbers, let closings)):
+            writer.write(Kind.purgeClosing.rawValue)
+            writer.write(numbers)
+            writer.write(closings)
         }
     }
 }
@@ -229,6 +234,7 @@ extension WireReader {
         case .timerDiscarded: return try self.timerFired(.discard)
         case .replay: return .deadLetters(.replay(try self.actorPath(), try self.deadLetterNumbers()))
         case .purge: return .deadLetters(.purge(try self.deadLetterNumbers()))
+        case .purgeClosing: return .deadLetters(.purgeClosing(try self.deadLetterNumbers(), try self.outgoingLetters()))
         }
     }
 

@@ -77,6 +77,16 @@ extension PartitionState {
         return callbacks.onError != nil
     }
 
+    /// The callback that stays open while this message is a dead letter: its own, or the one for its reply.
+    func callback(heldBy envelope: Envelope, at path: ActorPath) -> DeadLetterRecord.HeldCallback? {
+        guard let callbacks = envelope.callbacks, let life = callbacks.life else { return nil }
+        guard envelope.isRequest else {
+            return self.actors[path].life?.id == life ? DeadLetterRecord.HeldCallback(path: path, life: life) : nil
+        }
+        guard callbacks.onReply != nil, callbacks.onError == nil else { return nil }
+        return envelope.replyTo.map { DeadLetterRecord.HeldCallback(path: $0, life: life) }
+    }
+
     /// Does nothing unless this is the actor's present life.
     mutating func countCallbacks(_ change: Int, of life: ActorLife?, at path: ActorPath) {
         guard let present = self.actors[path].life, present.id == life else { return }
