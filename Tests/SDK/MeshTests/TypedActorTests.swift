@@ -244,6 +244,7 @@ struct TypedActorTests {
         let (older, newer) = (try await first(turn), try await first(turn, newer: ["3"]))
         #expect(older["set"] == ["balance": 6, "$version": "2"] && older["delete"] == ["cents"])
         #expect(newer["set"] == ["balance": 1] && newer["delete"] == nil)
+        #expect(older["converted"] == nil && newer["converted"] == nil)
     }
 
     @Test("no method runs on a state that a newer version has migrated", arguments: ["add", "look", "absent"])

@@ -91,6 +91,8 @@ class Shelves(BaseModel):
 @mesh.actor("/logs/{id}", version=VERSION)
 class Log(Actor[Shelves]):
     def migrate(self, state: dict[str, Any], from_version: str | None) -> dict[str, Any]:
+        if VERSION == "3":
+            return state
         return {name: value.upper() if isinstance(value, str) else value for name, value in state.items()}
 
     @method

@@ -200,6 +200,10 @@ class Lives(MeshCase):
                 self.call(path, "fill", name="d", size=0)
             self.assertEqual(self.call(path, "count", letter="X"), 3 * size)
         self.stop_worker()
+        self.start_worker("3")
+        for path, size in sizes.items():  # This version converts nothing, so the saved keys stay.
+            self.call(path, "fill", name="a", size=size)
+        self.stop_worker()
         self.start_worker("1")
         for path, size in sizes.items():
             self.assertIn("$version, a, b, c", self.succeed(self.alpha.command("state", "restore", path)).stdout)

@@ -74,7 +74,7 @@ public struct TurnAnswer: Hashable, Sendable {
         case goesOn
         /// The turn has deleted the whole state.
         case ends
-        /// With the earlier value of each key that it changes.
+        /// With the earlier value of each key that it changes. With none, the values of the migration before it stay.
         case migrates(replacing: [StateChange])
     }
 

@@ -45,8 +45,9 @@ extension WorkerAnswer {
         {
             let changed = self.changes.filter { $0.value != state[$0.key] }
             let replaced = changed.map { StateChange(key: Array($0.key.utf8), value: state[$0.key]) }
-            // A new version that changes nothing else leaves the values of the migration before it.
-            if replaced.count > 1 { turn.life = .migrates(replacing: replaced) }
+            // A new version that converts nothing leaves the values of the migration before it. Its defaults may still
+            // need staging.
+            if replaced.count > 1 { turn.life = .migrates(replacing: self.mayHaveConverted ? replaced : []) }
         }
         for (key, value) in self.changes { state[key] = value }
     }

@@ -17,6 +17,8 @@ struct WorkerAnswer {
     let isRestricted: Bool
     /// The turn ends the actor's life.
     let destroys: Bool
+    /// False if the worker says that no `migrate` has changed a key.
+    let mayHaveConverted: Bool
     /// The worker's, if the answer starts runs.
     let key: WorkerKey?
 
@@ -41,6 +43,7 @@ struct WorkerAnswer {
         let destroy = members["destroy"].map { String(decoding: frame.bytes[$0], as: UTF8.self) } ?? "false"
         guard ["true", "false", "null"].contains(destroy) else { throw Self.invalid("'destroy' is not true or false") }
         self.destroys = destroy == "true"
+        self.mayHaveConverted = frame["converted"]?.elementsEqual("false".utf8) != true
         self.isRestricted = frame.members["restricted"] != nil
         let key = self.starts == nil ? nil : frame["caller"]
         self.key = key.flatMap { try? JSON.decode(WorkerKey.self, from: $0) }

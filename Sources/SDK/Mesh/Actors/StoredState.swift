@@ -13,6 +13,8 @@ struct StoredState<Actor: TypedActor> {
     private let keys: JSONObject
     private let version: ExactJSON?
     private let isChangedByLoading: Bool
+    /// The version is new, and `migrate` has changed no key.
+    let isUnconverted: Bool
 
     /// Migrates the keys if an older version has stored them, and decodes them.
     ///
@@ -22,7 +24,11 @@ struct StoredState<Actor: TypedActor> {
         let found = keys.removeValue(forKey: versionKey)
         let isNewer = found.map { newerVersions.contains($0.text) } ?? false
         let isMigrated = !stored.isEmpty && found != Self.ownVersion && !isNewer
+        let unmigrated = keys
         if isMigrated { keys = try Self.migrate(keys, from: found?.text, by: actor) }
+        self.isUnconverted =
+            isMigrated && Self.ownVersion != nil && keys.count == unmigrated.count
+            && keys.allSatisfy { $0.value.isIdentical(to: unmigrated[$0.key]) }
         self.version = isNewer ? found : Self.ownVersion ?? found
         self.initial = try fields(of: Actor.initialState)
         let decoded = isMigrated ? nil : decoded

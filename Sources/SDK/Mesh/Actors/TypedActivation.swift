@@ -71,6 +71,7 @@ struct TypedActivation<Actor: TypedActor>: Activation {
         var decoded: Actor.State?
         var isRead = false
         var destroys = false
+        var isUnconverted = false
     }
 
     let actor: Actor
@@ -98,6 +99,7 @@ struct TypedActivation<Actor: TypedActor>: Activation {
             if let postponement = self.link.postponement { throw postponement }
             var frame: Frame = ["type": "answer", "id": turn.id, "answer": .object(outcome.answer)]
             if let keys = outcome.keys { self.addChanges(to: &frame, storing: keys, isRead: outcome.isRead) }
+            if outcome.isUnconverted { frame["converted"] = false }
             let bytes = JSON.encode(frame)
             guard bytes.count <= AnyVirtualActor.Activation.answerBytesMax else {
                 throw AgentError(
@@ -175,7 +177,7 @@ struct TypedActivation<Actor: TypedActor>: Activation {
                     hint: "remove isReadOnly, or move the change to another method")
             }
             if !effects.events.isEmpty { try self.link.requireLives() }
-            return Outcome(answer: answer, keys: state.loadedKeys, isRead: true)
+            return Outcome(answer: answer, keys: state.loadedKeys, isRead: true, isUnconverted: state.isUnconverted)
         }
         if effects.needsLives { try self.link.requireLives() }
         if effects.destroys { (effects.timers, effects.rows, answer["destroy"]) = ([:], [], true) }
@@ -184,6 +186,6 @@ struct TypedActivation<Actor: TypedActor>: Activation {
         for (name, list) in lists where !list.isEmpty { answer[name] = .array(list) }
         if effects.destroys { return Outcome(answer: answer, destroys: true) }
         let (keys, decoded) = try state.keys(after: context.state, isDeleted: effects.deletesState)
-        return Outcome(answer: answer, keys: keys, decoded: decoded)
+        return Outcome(answer: answer, keys: keys, decoded: decoded, isUnconverted: state.isUnconverted)
     }
 }

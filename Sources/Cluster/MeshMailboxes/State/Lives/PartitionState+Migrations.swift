@@ -36,7 +36,9 @@ extension PartitionState {
         self.store(index, of: path)
     }
 
+    /// Without any value, those of the migration before it stay.
     mutating func save(_ values: [UInt8], of path: ActorPath, entry: inout AppliedEntry) {
+        guard values != Migration.encode([]) else { return self.dropStaged(of: path) }
         self.dropPieces(of: path)
         let pieces = Migration.pieces(of: values)
         for (number, piece) in zip(UInt8.min..., pieces) {
@@ -63,9 +65,17 @@ extension PartitionState {
     mutating func dropPieces(of path: ActorPath) {
         var index = self.pieceIndex(of: path)
         guard index != PieceIndex() else { return }
+        self.dropStaged(of: path)
         self.dropSaved(&index, of: path)
-        for number in 0..<index.staged { self.buffer.delete(PartitionKeys.stagedPiece(number, of: path)) }
         self.store(PieceIndex(), of: path)
+    }
+
+    private mutating func dropStaged(of path: ActorPath) {
+        var index = self.pieceIndex(of: path)
+        guard index.staged > 0 else { return }
+        for number in 0..<index.staged { self.buffer.delete(PartitionKeys.stagedPiece(number, of: path)) }
+        index.staged = 0
+        self.store(index, of: path)
     }
 
     private mutating func dropSaved(_ index: inout PieceIndex, of path: ActorPath) {

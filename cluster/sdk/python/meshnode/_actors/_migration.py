@@ -33,12 +33,17 @@ async def migrate(declared: ActorClass, instance: Any, version: str | None, chec
         raise TypeError(f"{title} must return the new state as a dict, not {new!r:.80}")
     data = _json.decode(_json.encode_result(dict(new), None, "the migrated state", all_fields=True))
     notes = declared.model.migrated_notes(keys._decoded(NOTES) or {}, new, data)
+    keys._is_converted = _encoded(data) != _encoded(_fields(keys))
     keys.clear()
     keys.update(data | {VERSION: version} | ({NOTES: notes} if notes else {}))
     check()
     if problem := missed_rename(declared.model, _fields(keys)):
         fix = "move the value to its field, or remove the key in `migrate`"
         raise ValueError(f"what {title} has returned for from_version={earlier!r} has {problem}; {fix}")
+
+
+def _encoded(fields: Mapping[str, Any]) -> dict[str, bytes]:
+    return {key: _json.encode(value) for key, value in fields.items()}
 
 
 def _fields(keys: State) -> dict[str, Any]:

@@ -24,9 +24,11 @@ class State(MutableMapping[str, Any]):
         self._open: dict[str, Any] = {}
         self._touched: dict[str, None] = {}
         """An empty set would take three times the memory."""
+        self._is_converted = False
+        """Whether the latest call of `migrate` has changed a field."""
 
     def __setattr__(self, name: str, value: Any) -> None:
-        if name not in ("_stored", "_current", "_open", "_touched"):
+        if name not in ("_stored", "_current", "_open", "_touched", "_is_converted"):
             raise AttributeError(
                 f"ctx.state.{name} would be an attribute, which is not stored; write ctx.state[{name!r}]"
             )

@@ -302,6 +302,10 @@ class Activation(ActorInstance):
         written = {key: value for key, value in changes.items() if value is not None}
         if len(written) < len(changes):
             frame["delete"] = [key for key in changes if key not in written]
+        if VERSION in written and self._definition.typed is not None and context._state._stored:
+            is_new_version = written[VERSION] != context._state._stored.get(VERSION)
+            if is_new_version and len(changes) > 1 and not context._state._is_converted:
+                frame["converted"] = False
         what = f"the turn of {context.path}"
         data = _json.encode_lossy(frame, what, InvalidOutput)
         if written:

@@ -37,6 +37,8 @@ interface View {
 interface StateChanges {
   set?: Encoded;
   delete?: string[];
+  /** The version is new, and `migrate` has changed no key. */
+  converted?: false;
 }
 
 /** A turn's own copy of the state. */
@@ -56,6 +58,10 @@ const LARGE_FIELD_BYTES = 256 << 10;
 
 /** The fields of each type of actor whose size has been reported. */
 const largeFields = new WeakMap<ActorDefinition, Set<string>>();
+
+function isEqual(one: Entries, other: Entries): boolean {
+  return one.size === other.size && [...one].every(([key, entry]) => entry === other.get(key));
+}
 
 export class StoredState {
   readonly #definition: ActorDefinition;
@@ -97,6 +103,8 @@ export class StoredState {
     const version = isOlder ? own : this.#version;
     const base = isOlder && !isEmpty ? await this.#migrated() : this.#stored;
     const isMigrated = base !== this.#stored;
+    const isUnconverted = isOlder && !isEmpty && isEqual(base, this.#stored);
+    const marking = (changes: StateChanges): StateChanges => (isUnconverted ? { ...changes, converted: false } : changes);
     const view = this.#view ?? (await this.#viewOfStored(base, isMigrated));
     if (isMigrated) await this.#checkRenames(base);
     else if (!isEmpty) this.#view = view;
@@ -113,11 +121,11 @@ export class StoredState {
       if (isEmpty && !(await differsFrom(left)) && (await isUnborn())) return {};
       const next = await this.#write(left, view);
       checkUnlisted?.(left);
-      return this.#store(next, version);
+      return marking(this.#store(next, version));
     };
     const commitRead = async () => {
       const hasDrawn = this.#schema.converts && view.entries !== base && !(await isUnborn());
-      if (hasDrawn) return this.#store(await this.#write(marked(await copy(), view), view), version, true);
+      if (hasDrawn) return marking(this.#store(await this.#write(marked(await copy(), view), view), version, true));
       return isMigrated ? this.#store(view, version, true, base) : {};
     };
     return { state, differsFrom, commit, commitRead };
