@@ -350,7 +350,9 @@ class Rooms(AccessCase):
         run = self.call(ann, "begin", agent=flow, session="own")
         wait_until("it asks", lambda: self.get(f"/v1/runs/{run}")["questions"])
         self.call(bob, "begin", agent=flow, session="own")
-        self.assertIn("name one user for all of them in ctx.start", self.dead_letters("/meshnode/starter", 1)[-1]["reason"])
+        self.assertIn(
+            "name one user for all of them in ctx.start", self.dead_letters("/meshnode/starter", 1)[-1]["reason"]
+        )
         for token in ann, bob:
             run = self.call(token, "begin", agent="visit", input=self.name, session="shared", user=self.room)
             wait_until("it ends", lambda run=run: self.get(f"/v1/runs/{run}")["status"] == "completed")

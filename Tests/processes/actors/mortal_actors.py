@@ -48,6 +48,10 @@ class Chat(Actor[Lines]):
         if ends:
             self.ctx.destroy()
 
+    @method
+    async def request(self, to: str) -> None:
+        self.ctx.send(Relay.at(to).echo("refuse"), on_reply=self.me.heard())
+
     async def heard(self) -> None:
         self.state.lines.append("heard")
 

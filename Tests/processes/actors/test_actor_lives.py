@@ -135,6 +135,17 @@ class Lives(MeshCase):
             wait_until("the error is a dead letter", lambda path=path: self.dead_letters(path))
             wait_until("the actor is not listed", lambda path=path: not self.listed(path))
 
+    def test_a_purge_closes_the_callback_of_a_request(self):
+        for number, path in enumerate(self.chats()):
+            self.call(path, "request", to=f"purged{number}")
+            self.call(path, "close")
+            wait_until("it is a dead letter", lambda number=number: self.dead_letters(f"/relays/purged{number}"))
+            [letter] = self.dead_letters(f"/relays/purged{number}")
+            self.succeed(self.alpha.command("deadletters", "purge", letter["id"]))
+            self.assertEqual((self.dead_letters(f"/relays/purged{number}"), self.dead_letters(path)), ([], []))
+            self.assertEqual(self.call(path, "read"), [[], []])
+        self.succeed(self.alpha.command("partitions", "--verify"))
+
     def test_a_returned_run_is_found_at_once_and_has_the_actors_user(self):
         for number in range(6):
             run = self.call(f"/chats/caf%C3%A9/r{number}/main", "draft", text="hello")

@@ -134,7 +134,9 @@ struct DeadLetterTable: Sendable {
     }
 
     mutating func append(_ record: DeadLetterRecord, as number: UInt64) {
-        let entry = Entry(number: number, path: record.path, byteCount: record.byteCount, quota: record.quota, heldCallback: record.heldCallback)
+        let entry = Entry(
+            number: number, path: record.path, byteCount: record.byteCount, quota: record.quota,
+            heldCallback: record.heldCallback)
         precondition(
             self.entries.last.map { $0.number < entry.number } ?? true, "dead letter \(entry.number) is not new")
         self.entries.append(entry)

@@ -319,7 +319,9 @@ public struct WorkerRegistry: Sendable {
     }
 
     /// Stores the definitions that a new worker changes, unless one of its actors would hide a stored value.
-    private func store(_ changed: [ActorDefinition], madeFrom basis: DefinitionTable, ofWorkerWith actors: [ActorDefinition]) async throws {
+    private func store(
+        _ changed: [ActorDefinition], madeFrom basis: DefinitionTable, ofWorkerWith actors: [ActorDefinition]
+    ) async throws {
         guard !changed.isEmpty else { return }
         for actor in actors where changed.contains(where: { $0.name == actor.name }) {
             guard self.storedActor(atPathOf: actor)?.name == actor.name else { continue }
@@ -328,7 +330,9 @@ public struct WorkerRegistry: Sendable {
                 throw MeshError(error.code, error.message, hint: "\(error.hint); \(other)")
             }
         }
-        do { try await self.update(changed, basis) } catch let error as MeshError where error.code == .conflict && !error.isChangedMeanwhile {
+        do { try await self.update(changed, basis) } catch let error as MeshError
+            where error.code == .conflict && !error.isChangedMeanwhile
+        {
             throw self.offeringOldName(in: error, for: actors)
         }
     }

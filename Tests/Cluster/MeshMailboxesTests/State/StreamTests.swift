@@ -156,6 +156,20 @@ import Testing
         #expect(partition.replica.state.deadLetterBytes == 0)
     }
 
+    @Test("a purge closes the callbacks of only those letters that are still there") func purgeClosing() throws {
+        var partition = TestPartition()
+        _ = try partition.apply([enqueue(1), enqueue(2)])
+        _ = try partition.apply([self.failure(0, .keptDeadLetter), self.failure(1, .keptDeadLetter)])
+        _ = try partition.apply(.deadLetters(.replay(path("/a"), [1])))
+        let closings = [self.outgoing(1, to: Partition(index: 4)), self.outgoing(2, to: self.elsewhere)]
+        let outcome = try partition.apply(.deadLetters(.purgeClosing([1, 2], closings)))
+        guard case .purged(let numbers, let outbox) = outcome else {
+            Issue.record("\(outcome)")
+            return
+        }
+        #expect(numbers == [2] && outbox.map(\.destination) == [self.elsewhere])
+    }
+
     @Test("of too many dead letters the oldest go, and the outcome says which") func tooManyDeadLetters() throws {
         var rules = PartitionRules()
         rules.deadLettersMax = 2

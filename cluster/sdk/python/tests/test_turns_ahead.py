@@ -8,7 +8,7 @@ import pytest
 from meshnode import Actor, ActorContext, AgentMesh, HandlerError, MeshError, method
 from meshnode._derived_keys import digest
 from meshnode.testing import FakeNode
-from turn_support import Account, Frame, Loose, Turns
+from turn_support import Account, Frame, Loose, Turns, Wallet
 
 
 class Readable(Account):
@@ -113,6 +113,23 @@ class Greeting(Migrating):
         self.state.balance += 1
         self.ctx.state["euros"] = 3
         self.ctx.set_timer("t", after=1)
+
+
+async def test_a_new_version_says_that_it_has_converted_nothing() -> None:
+    class Plain(Actor[Wallet]):
+        @method
+        async def credit(self, amount: int) -> None:
+            self.state.balance += amount
+
+    class Idle(Plain):
+        def migrate(self, state: dict[str, Any], from_version: str | None) -> dict[str, Any]:
+            return state
+
+    for cls in Plain, Idle:
+        turns = Turns(cls, {"balance": 3, "$version": "1"}, version="2")
+        first, second = [await frame_for(turns, call("credit", amount=1)) for _ in range(2)]
+        assert first["converted"] is False
+        assert "converted" not in second
 
 
 @pytest.mark.parametrize(("cls", "balance"), [(Migrating, 300), (Greeting, 301)])

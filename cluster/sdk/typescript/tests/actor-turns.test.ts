@@ -298,6 +298,16 @@ test("what the node would refuse throws at the method's line", async () => {
   }
 });
 
+test("a new version says whether it has converted the state", async () => {
+  const converted = async (options: Parameters<typeof accountWith>[0]) => {
+    const turn = activate(accountWith(options), { balance: 1, tags: [], $version: "1" });
+    return Reflect.get(await turn.call("credit", { amount: 1 }), "converted");
+  };
+  assert.equal(await converted({ version: "2" }), false);
+  assert.equal(await converted({ version: "2", migrate: (stored) => stored }), false);
+  assert.equal(await converted({ version: "2", migrate: (stored) => ({ ...stored, balance: 5 }) }), undefined);
+});
+
 test("state migrates once, and never backwards", async () => {
   const seen: unknown[] = [];
   const second = accountWith({

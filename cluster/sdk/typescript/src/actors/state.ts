@@ -104,7 +104,8 @@ export class StoredState {
     const base = isOlder && !isEmpty ? await this.#migrated() : this.#stored;
     const isMigrated = base !== this.#stored;
     const isUnconverted = isOlder && !isEmpty && isEqual(base, this.#stored);
-    const marking = (changes: StateChanges): StateChanges => (isUnconverted ? { ...changes, converted: false } : changes);
+    const marking = (changes: StateChanges): StateChanges =>
+      isUnconverted ? { ...changes, converted: false } : changes;
     const view = this.#view ?? (await this.#viewOfStored(base, isMigrated));
     if (isMigrated) await this.#checkRenames(base);
     else if (!isEmpty) this.#view = view;
