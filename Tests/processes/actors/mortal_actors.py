@@ -102,7 +102,8 @@ class Log(Actor[Shelves]):
     @method
     async def fill(self, name: str, size: int) -> None:
         setattr(self.state, name, "x" * size)
-        self.state.shelves.append(name)
+        if name not in self.state.shelves:
+            self.state.shelves.append(name)
 
     @method(readonly=True)
     async def count(self, letter: str) -> int:
