@@ -112,7 +112,7 @@ public struct MeshWorker: Service {
                 var index = 0
                 var failures = 0
                 var wasWelcomed = false
-                var reported: [String] = []
+                var reported = Set<String>()
                 while true {
                     let address = addresses[index]
                     let pause = Failover.pause(failures: failures, nodes: addresses.count)
@@ -124,8 +124,8 @@ public struct MeshWorker: Service {
                     if ending.isFinal || ending.isDenied && !wasWelcomed { throw ending.reason }
                     failures = ending.lasted ?? .zero > .seconds(5) ? 1 : failures + 1
                     index = (index + 1) % addresses.count
-                    let isNews = failures == 1 || !reported.contains(ending.reason.message)
-                    if isNews { reported = (failures == 1 ? [] : reported.suffix(63)) + [ending.reason.message] }
+                    if failures == 1 || reported.count >= 64 { reported.removeAll() }
+                    let isNews = reported.insert(ending.reason.message).inserted
                     self.logger.log(level: isNews ? .warning : .debug, "\(ending.reason); trying again")
                 }
             }
