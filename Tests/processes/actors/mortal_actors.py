@@ -48,6 +48,10 @@ class Chat(Actor[Lines]):
         if ends:
             self.ctx.destroy()
 
+    @method
+    async def request(self, to: str) -> None:
+        self.ctx.send(Relay.at(to).echo("refuse"), on_reply=self.me.heard())
+
     async def heard(self) -> None:
         self.state.lines.append("heard")
 
@@ -91,12 +95,15 @@ class Shelves(BaseModel):
 @mesh.actor("/logs/{id}", version=VERSION)
 class Log(Actor[Shelves]):
     def migrate(self, state: dict[str, Any], from_version: str | None) -> dict[str, Any]:
+        if VERSION == "3":
+            return state
         return {name: value.upper() if isinstance(value, str) else value for name, value in state.items()}
 
     @method
     async def fill(self, name: str, size: int) -> None:
         setattr(self.state, name, "x" * size)
-        self.state.shelves.append(name)
+        if name not in self.state.shelves:
+            self.state.shelves.append(name)
 
     @method(readonly=True)
     async def count(self, letter: str) -> int:

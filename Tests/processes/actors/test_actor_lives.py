@@ -135,6 +135,17 @@ class Lives(MeshCase):
             wait_until("the error is a dead letter", lambda path=path: self.dead_letters(path))
             wait_until("the actor is not listed", lambda path=path: not self.listed(path))
 
+    def test_a_purge_closes_the_callback_of_a_request(self):
+        for number, path in enumerate(self.chats()):
+            self.call(path, "request", to=f"purged{number}")
+            self.call(path, "close")
+            wait_until("it is a dead letter", lambda number=number: self.dead_letters(f"/relays/purged{number}"))
+            [letter] = self.dead_letters(f"/relays/purged{number}")
+            self.succeed(self.alpha.command("deadletters", "purge", letter["id"]))
+            self.assertEqual((self.dead_letters(f"/relays/purged{number}"), self.dead_letters(path)), ([], []))
+            self.assertEqual(self.call(path, "read"), [[], []])
+        self.succeed(self.alpha.command("partitions", "--verify"))
+
     def test_a_returned_run_is_found_at_once_and_has_the_actors_user(self):
         for number in range(6):
             run = self.call(f"/chats/caf%C3%A9/r{number}/main", "draft", text="hello")
@@ -154,6 +165,14 @@ class Lives(MeshCase):
         self.call(closed, "close")
         self.post("send", main, "fail", text="secret")
         wait_until("there is a dead letter", lambda: self.dead_letters(main))
+        self.assertIn("secret", self.dead_letters(main)[0]["reason"])
+
+        def logged():
+            lines = self.succeed(self.alpha.command("logs", "--all")).stdout.splitlines()
+            return [line for line in lines if "it is a dead letter now" in line and main in line]
+
+        wait_until("the node has logged it", logged)
+        self.assertNotIn("secret", str(logged()))
         self.succeed(self.alpha.command("state", "set", main, "lines", '["secret"]'))
         wait_until(
             "the runs have ended", lambda: {self.get(f"/v1/runs/{run}")["status"] for run in runs[2:]} == {"completed"}
@@ -191,6 +210,10 @@ class Lives(MeshCase):
             if number:
                 self.call(path, "fill", name="d", size=0)
             self.assertEqual(self.call(path, "count", letter="X"), 3 * size)
+        self.stop_worker()
+        self.start_worker("3")
+        for path, size in sizes.items():  # This version converts nothing, so the saved keys stay.
+            self.call(path, "fill", name="a", size=size)
         self.stop_worker()
         self.start_worker("1")
         for path, size in sizes.items():
