@@ -1,10 +1,12 @@
 """The test kit."""
 
 import asyncio
+import time
+from types import SimpleNamespace
 from typing import Any
 
 from meshnode import AgentMesh, BlockingContext, Context, InputFile, Mesh, MeshError
-from meshnode.testing import FakeNode, crash_at_every_step
+from meshnode.testing import FakeNode, _node, crash_at_every_step
 
 
 async def test_only_an_unrecorded_step_and_effects_outside_steps_repeat(mesh: AgentMesh) -> None:
@@ -36,6 +38,25 @@ async def test_only_an_unrecorded_step_and_effects_outside_steps_repeat(mesh: Ag
         assert trial.repeated_steps == ([trial.crash.key] if trial.crash.moment == "unrecorded" else []), trial
         assert ("careless" in trial.repeated_effects) == (trial.crash.run == "checkout"), trial
         assert ("charge" in trial.repeated_effects) == (trial.repeated_steps == ["charge#0"]), trial
+
+
+async def test_a_slow_child_does_not_make_its_parent_repeat(mesh: AgentMesh, monkeypatch: Any) -> None:
+    # To the node, each wait has already lasted for a minute.
+    monkeypatch.setattr(_node, "time", SimpleNamespace(time=time.time, monotonic=lambda: time.monotonic() + 60))
+    effects: list[str] = []
+
+    @mesh.agent
+    async def child(item: str, ctx: Context) -> None:
+        await ctx.step("work", str, item)
+
+    @mesh.agent
+    async def parent(ctx: Context) -> None:
+        effects.append("careless")
+        await ctx.traverse(["a"], child)
+
+    for trial in await crash_at_every_step(mesh, parent, effects=effects):
+        has_crashed = trial.crash is not None and trial.crash.run == "parent"
+        assert trial.effects == ["careless"] * (1 + has_crashed), trial
 
 
 async def test_an_effect_with_a_value_of_its_own_run_is_no_repeat(mesh: AgentMesh) -> None:

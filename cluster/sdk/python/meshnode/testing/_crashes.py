@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import math
 from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
@@ -99,7 +100,8 @@ async def crash_at_every_step(
             output, error = None, from_wire({"code": "diverged", "message": f"{difference}; {_FIX}"})
         return Trial(crash, output, error, steps, list(observed), repeated, difference)
 
-    async with FakeNode(mesh, replies=replies, mcp=mcp, documents=documents) as node:
+    # Parking replays a run that has waited for a while, which a slow trial would report as an effect of its crash.
+    async with FakeNode(mesh, replies=replies, mcp=mcp, documents=documents, park_after=math.inf) as node:
         trials.append(await trial(None))
         boundaries = list(node.boundaries)
         for boundary in boundaries:
