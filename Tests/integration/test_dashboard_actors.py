@@ -40,6 +40,9 @@ async def review(amount: int) -> str:
 class Account(Actor[Wallet]):
     """A customer's money."""
 
+    def migrate(self, state: dict[str, object], from_version: str | None) -> dict[str, object]:
+        return state
+
     @method
     async def credit(self, amount: int, note: str = "") -> int:
         """Adds to the balance."""

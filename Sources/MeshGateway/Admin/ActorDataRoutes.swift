@@ -114,7 +114,7 @@ package struct ActorDataRoutes: RouteGroup {
         }
         let (actors, next) = try await self.data.states(query)
         var json = Array(#"{"actors":["#.utf8)
-        json += try actors.map { try $0.json(showsSecrets: caller.isMeshAdmin) }.joined(separator: ",".utf8)
+        json += try self.entries(of: actors, for: caller).joined(separator: ",".utf8)
         // The versions of the type that a program has made the pattern from, oldest first.
         let type = visible.filter { pattern.lies(within: $0.path) }.max {
             $0.path.literalPrefix < $1.path.literalPrefix
@@ -122,6 +122,15 @@ package struct ActorDataRoutes: RouteGroup {
         json += #"],"versions":"#.utf8 + JSON.encode(type.flatMap(self.hub.spec)?.versions?.seen ?? [])
         json += #","next":"#.utf8
         return Self.response(json + JSON.encode(next.map(JSONValue.string) ?? .null) + "}".utf8)
+    }
+
+    private func entries(of actors: [ListedState], for caller: Caller) throws -> [[UInt8]] {
+        let definitions = self.mesh.allDefinitions
+        return try actors.map { actor in
+            let spec = definitions.resolve(actor.path)?.definition.flatMap(self.hub.spec)
+            let isUnmigrated = spec?.isUnmigrated(storedBy: actor.storedBy, hasKeys: actor.hasKeys) == true
+            return try actor.json(showsSecrets: caller.isMeshAdmin, isUnmigrated: isUnmigrated)
+        }
     }
 
     /// Whoever may watch a state may list it.

@@ -31,9 +31,10 @@ package struct WatchRoutes: RouteGroup {
         guard let spec = self.mesh.allDefinitions.resolve(path)?.definition.flatMap(self.hub.spec) else { return json }
         var json = json
         if event.codeVersion != nil, let seen = spec.versions?.seen { json = json.adding("versions", seen) }
-        guard let version = spec.contract?.version else { return json }
-        let current = [version] + (spec.versions?.newer(than: version) ?? [])
-        return event.isUnmigrated(for: current) ? json.adding("unmigrated", true) : json
+        guard event.knowsCodeVersion, spec.isUnmigrated(storedBy: event.codeVersion, hasKeys: event.hasKeys) else {
+            return json
+        }
+        return json.adding("unmigrated", true)
     }
 
     package func register(in routes: inout Routes) {

@@ -11,17 +11,22 @@ private func code(_ version: String, _ schema: String, migrates: Bool = false) t
     return try JSON.decode(ActorContract.self, from: json.utf8)
 }
 
-/// The rules for an actor that has had these contracts, in this order.
-private func takeover(after contracts: [ActorContract]) throws -> ActorTakeover {
+/// The stored spec of an actor that has had these contracts, in this order.
+private func storedSpec(after contracts: [ActorContract]) throws -> WorkerActorSpec {
     var spec = WorkerActorSpec(name: "account", worker: nil)
     for contract in contracts {
         var versions = spec.versions ?? ActorVersions()
+        versions.noteMigration(of: contract)
         versions.noteCompatibility(of: contract, after: spec.contract)
         versions.add(contract)
         spec.contract = contract.stored
         spec.versions = versions
     }
-    let stored = try JSON.decode(WorkerActorSpec.self, from: JSON.encode(spec))
+    return try JSON.decode(WorkerActorSpec.self, from: JSON.encode(spec))
+}
+
+private func takeover(after contracts: [ActorContract]) throws -> ActorTakeover {
+    let stored = try storedSpec(after: contracts)
     return try #require(ActorTakeover(of: stored))
 }
 
@@ -33,6 +38,26 @@ private func refusal(of next: ActorContract, by way: ActorTakeover.Way, _ rules:
 
 @Suite("Code that takes over the states of an actor")
 struct ActorTakeoverTests {
+    @Test("a state is unmigrated only if a later version, up to the current one, has a migration")
+    func unmigrated() throws {
+        func flagged(after history: [ActorContract]) throws -> [String?] {
+            let spec = try storedSpec(after: history)
+            #expect(!spec.isUnmigrated(storedBy: nil, hasKeys: false))
+            let versions: [String?] = [nil, "1", "2", "3", "4"]
+            return versions.filter { spec.isUnmigrated(storedBy: $0, hasKeys: true) }
+        }
+        let (first, second, fourth) = (try code("1", euros), try code("2", euros), try code("4", euros))
+        let third = try code("3", euros, migrates: true)
+        let safe = try JSON.decode(
+            ActorContract.self, from: #"{"version": "3", "migrates": true, "safe_rollback": true}"#.utf8)
+        for history in [[first, second], [first, second, third, second], [first, second, third, first]] {
+            #expect(try flagged(after: history).isEmpty)
+        }
+        for history in [[first, second, third], [first, second, safe], [first, second, third, fourth]] {
+            #expect(try flagged(after: history) == [nil, "1", "2"])
+        }
+    }
+
     @Test("older code may use the states of a version that adds a field, but not of one that renames it")
     func alias() throws {
         let first = try code("1", euros)

@@ -338,12 +338,22 @@ struct StateTests {
     func migratedWatch() throws {
         func total(version: ExactJSON, among versions: [ExactJSON]) throws -> Decimal {
             let state = try StoredState<Ledger>.observed(
-                ["sum": 7], version: version, among: versions, at: "/a", migratedBy: Ledger())
+                ["sum": 7], version: version, among: versions, isUnmigrated: true, at: "/a", migratedBy: Ledger())
             return state.total
         }
         #expect(try total(version: "1", among: ["1", "2"]) == 7)
         #expect(try total(version: "1", among: ["1"]) == 7)
         #expect(throws: AgentError.self) { try total(version: "3", among: ["1", "2", "3"]) }
+    }
+
+    @Test("a type without a version refuses a state only if the node says that it is unmigrated")
+    func flaggedWatch() {
+        func read(isUnmigrated: Bool) throws {
+            _ = try StoredState<Holder<Cached>>.observed(
+                ["total": 1], version: "1", among: ["1", "2"], isUnmigrated: isUnmigrated, at: "/a", migratedBy: nil)
+        }
+        #expect(throws: Never.self) { try read(isUnmigrated: false) }
+        #expect(throws: AgentError.self) { try read(isUnmigrated: true) }
     }
 
     @Test("a watcher gets no state that needs migrating")

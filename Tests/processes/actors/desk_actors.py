@@ -14,6 +14,9 @@ class Summary(BaseModel):
 
 @mesh.actor("/desks/{tenant}/{customer}", name="desk", version="2", watchable=True)
 class Desk(Actor[Summary]):
+    def migrate(self, state: dict[str, object], from_version: str | None) -> dict[str, object]:
+        return state
+
     @method
     async def add(self) -> int:
         self.state.count += 1

@@ -71,7 +71,13 @@ class ActorData(AccessCase):
         pages = self.pages("/desks/many/*", 300)
         self.assertEqual([len(page) for page in pages], [300, 300, 100])
         wanted = [
-            {"path": path, "version": 1, "code_version": "2", "state": {"count": paths.index(path)}}
+            {
+                "path": path,
+                "version": 1,
+                "code_version": "2",
+                "unmigrated": False,
+                "state": {"count": paths.index(path)},
+            }
             for path in sorted(paths)
         ]
         self.assertEqual([actor for page in pages for actor in page], wanted)
@@ -202,8 +208,12 @@ class ActorData(AccessCase):
         self.assertEqual(used["count"], 301)
         self.assertTrue(300_000 < used["bytes"] < 330_000, used)
 
-    def test_a_watch_says_that_a_state_is_not_migrated(self) -> None:
+    def test_a_watch_and_a_listing_say_that_a_state_is_not_migrated(self) -> None:
         self.succeed(self.load(lines(desk("/desks/old/a", version="1"))))
+        self.succeed(self.load(lines(desk("/desks/old/b"))))
+        # The worker may have attached before the mesh could store that its version migrates.
+        wait_until("it marks the old state", lambda: self.pages("/desks/old/*")[0][0]["unmigrated"])
+        self.assertEqual([actor["unmigrated"] for actor in self.pages("/desks/old/*")[0]], [True, False])
         watch = self.mesh.spawn("state", "watch", "/desks/old/a", node=self.node)
         wait_until("it shows the old state", lambda: watch.text() == '1  {"count":1}  (not migrated yet)\n')
         post(self.node, "call", "/desks/old/a", "add")

@@ -2231,7 +2231,7 @@ paths:
     get:
       operationId: watchActor
       tags: [Actors]
-      summary: Follow an actor's state. Each event `state` has `path`, `version`, `state` and `code_version`.
+      summary: Follow an actor's state. Each event `state` has `path`, `version`, `state` and `code_version`, and may have `versions` and `unmigrated`.
       responses: {'200': {description: OK, content: {text/event-stream: {}}}, default: *error}
   /v1/explain/{path}:
     parameters: [{$ref: '#/components/parameters/Rest'}]
@@ -2306,8 +2306,13 @@ paths:
                     type: array
                     items:
                       type: object
-                      required: [path, version, code_version, state]
-                      properties: {path: {type: string}, version: {type: integer}, code_version: {type: [string, 'null']}, state: {type: object}}
+                      required: [path, version, code_version, unmigrated, state]
+                      properties:
+                        path: {type: string}
+                        version: {type: integer}
+                        code_version: {type: [string, 'null']}
+                        unmigrated: {type: boolean, description: 'A version after `code_version`, up to the current one, has a `migrate`.'}
+                        state: {type: object}
                   versions: {type: array, items: {type: string}, description: "The versions of the pattern's type, oldest first."}
                   next: {type: [string, 'null']}
         default: *error

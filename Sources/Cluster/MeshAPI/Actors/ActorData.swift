@@ -48,11 +48,15 @@ package struct ListedState: Sendable {
         self.state = state
     }
 
+    package var storedBy: String? { (try? JSON.decode(JSONValue.self, from: self.codeVersion))?.string }
+
+    package var hasKeys: Bool { self.state.count > 2 }
+
     /// The same object as in a watch. A canonical path needs no escapes.
-    package func json(showsSecrets: Bool) throws -> [UInt8] {
+    package func json(showsSecrets: Bool, isUnmigrated: Bool) throws -> [UInt8] {
         var json = Array(#"{"path":"\#(self.path)","version":\#(self.version),"code_version":"#.utf8)
         json += self.codeVersion
-        json += #","state":"#.utf8
+        json += #","unmigrated":\#(isUnmigrated),"state":"#.utf8
         json += showsSecrets ? self.state : StateEvent.redacted(try JSON.decode(RawJSON.self, from: self.state)).bytes
         json.append(UInt8(ascii: "}"))
         return json

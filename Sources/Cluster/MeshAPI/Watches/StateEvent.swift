@@ -35,13 +35,10 @@ package final class StateEvent: Sendable {
 
     package var codeVersion: String? { self.body.codeVersion?.string }
 
-    /// Whether code of another version than these has stored the state.
-    package func isUnmigrated(for versions: [String?]) -> Bool {
-        guard let stored = self.body.codeVersion, stored != .null || self.body.state.bytes.count > 2 else {
-            return false
-        }
-        return !versions.contains(stored.string)
-    }
+    /// False if the actor's leader does not say which code has stored the state.
+    package var knowsCodeVersion: Bool { self.body.codeVersion != nil }
+
+    package var hasKeys: Bool { self.body.state.bytes.count > 2 }
 
     /// An object with `path`, `version`, `state` and `code_version`.
     package func json(showsSecrets: Bool) -> RawJSON {

@@ -101,8 +101,9 @@ extension WorkerRegistry {
         var versions = storedSpec?.versions ?? ActorVersions()
         if let contract = WorkerActorSpec(own)?.contract {
             let isUnseen = !versions.seen.contains { $0 == contract.version }
-            if isNew || isUnseen, self.mesh.supports(.currentFormats) {
-                versions.noteCompatibility(of: contract, after: storedSpec?.contract)
+            if self.mesh.supports(.currentFormats) {
+                versions.noteMigration(of: contract)
+                if isNew || isUnseen { versions.noteCompatibility(of: contract, after: storedSpec?.contract) }
             }
             versions.add(contract)
         }

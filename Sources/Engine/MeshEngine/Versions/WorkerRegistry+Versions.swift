@@ -78,9 +78,13 @@ extension WorkerRegistry {
         }
         var version = self.hub.rosterChanges.version
         var known = [ActorDefinition?]()
+        var meshVersion = self.mesh.meshVersion
         while (try? await self.hub.rosterChanges.wait(after: version)) != nil {
             let definitions = keys.map { self.mesh.definition(named: $0) }
-            let isQuiet = version == self.hub.rosterChanges.version && definitions == known
+            // The end of an upgrade lets a definition store more of what its attached workers have declared.
+            let isUpgraded = meshVersion != self.mesh.meshVersion
+            let isQuiet = version == self.hub.rosterChanges.version && definitions == known && !isUpgraded
+            if isUpgraded { meshVersion = self.mesh.meshVersion }
             version = self.hub.rosterChanges.version
             known = definitions
             guard !isQuiet, !outdated().isEmpty else { continue }

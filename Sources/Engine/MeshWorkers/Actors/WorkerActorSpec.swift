@@ -29,6 +29,14 @@ public struct WorkerActorSpec: Codable, Sendable {
         self = spec
     }
 
+    /// Whether a version after the one that stored a state, up to the current one, has a migration.
+    ///
+    /// Without a version and without keys, the actor is new.
+    package func isUnmigrated(storedBy version: String?, hasKeys: Bool) -> Bool {
+        guard version != nil || hasKeys, let current = self.contract?.version else { return false }
+        return self.versions?.migrates(after: version, through: current) == true
+    }
+
     private enum CodingKeys: String, CodingKey { case name, worker, namespace, contract, versions }
 }
 
@@ -54,6 +62,8 @@ public struct ActorVersions: Codable, Hashable, Sendable {
     public var pinned: String?
     /// The versions whose states the version before them may use.
     private var compatible: [String]?
+    /// The versions that are known to have had a migration.
+    private var migrating: [String]?
     /// The first one.
     private(set) var removal: Removal?
 
@@ -68,6 +78,13 @@ public struct ActorVersions: Codable, Hashable, Sendable {
         self.methods = (self.methods + new).suffix(Self.methodsMax)
         let tables = contract.knownTables.filter { table in self.tables?.contains { $0.name == table.name } != true }
         if !tables.isEmpty { self.tables = Array(((self.tables ?? []) + tables).suffix(Self.tablesMax)) }
+    }
+
+    /// Notes that this code has a migration. Its version keeps that mark when the migration is removed.
+    public mutating func noteMigration(of contract: ActorContract) {
+        guard let version = contract.version, contract.migrates == true, self.migrating?.contains(version) != true
+        else { return }
+        self.migrating = (self.migrating ?? []).filter(self.seen.contains) + [version]
     }
 
     /// Notes whether older code may use the states of this code. Call it before `add`.
@@ -107,6 +124,12 @@ public struct ActorVersions: Codable, Hashable, Sendable {
         Array(self.seen.dropFirst(self.seen.firstIndex { $0 == version }.map { $0 + 1 } ?? 0))
     }
 
+    fileprivate func migrates(after stored: String?, through current: String) -> Bool {
+        let later = self.newer(than: stored)
+        guard let end = later.firstIndex(of: current) else { return false }
+        return later[...end].contains { self.migrating?.contains($0) == true }
+    }
+
     /// The newer versions whose states this version may use: all before the first one with an unsafe migration.
     func compatible(with version: String?) -> [String] {
         Array(self.newer(than: version).prefix { self.compatible?.contains($0) == true })
@@ -117,5 +140,5 @@ public struct ActorVersions: Codable, Hashable, Sendable {
         Array(self.newer(than: version).dropFirst(self.compatible(with: version).count))
     }
 
-    private enum CodingKeys: String, CodingKey { case seen, methods, tables, pinned, compatible, removal }
+    private enum CodingKeys: String, CodingKey { case seen, methods, tables, pinned, compatible, migrating, removal }
 }

@@ -83,19 +83,26 @@ struct StoredState<Actor: TypedActor> {
             }
             guard hasUnknown, known.contains(where: { stored[$0.key] == nil }) else { return }
         }
+        throw self.unmigrated(at: path, version: version)
+    }
+
+    private static func unmigrated(at path: String, version: ExactJSON?) -> AgentError {
         let found = version?.string.map { " (\($0))" } ?? ""
         let own = Actor.version.isEmpty ? "no version" : "version \(Actor.version)"
-        throw AgentError(
+        return AgentError(
             "unmigrated_state", "\(path) has the state of another version\(found), and \(Actor.self) has \(own)",
             hint: "call any of its methods, which migrates it, or watch its path for the stored keys")
     }
 
     /// The state as a watcher or a listing shows it. With `code`, that of an older version passes through its migration.
     ///
-    /// `versions` are those of the type, in the order in which the mesh first saw them.
+    /// `versions` are those of the type, in the order in which the mesh first saw them. `isUnmigrated` is the node's flag.
     static func observed(
-        _ stored: JSONObject, version: ExactJSON?, among versions: [ExactJSON], at path: String, migratedBy code: Actor?
+        _ stored: JSONObject, version: ExactJSON?, among versions: [ExactJSON], isUnmigrated: Bool, at path: String,
+        migratedBy code: Actor?
     ) throws -> Actor.State {
+        // A type without a version may stand for one that another program serves, and only that can migrate the state.
+        if isUnmigrated, self.ownVersion == nil, !stored.isEmpty { throw self.unmigrated(at: path, version: version) }
         // Code that the mesh has not seen yet is newer than all that it has seen.
         let older = versions.prefix { $0 != self.ownVersion }
         guard let code, Actor.migrates, self.ownVersion != nil, let version, version == .null || older.contains(version)

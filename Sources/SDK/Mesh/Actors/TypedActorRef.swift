@@ -66,7 +66,8 @@ public struct TypedActorRef<Actor: ActorInterface>: Sendable {
     public func watch(migratedBy code: Actor? = nil) -> StateSequence<Actor.State> where Actor: TypedActor {
         StateSequence(path: self.path, client: self.client) { [path] keys, event in
             try StoredState<Actor>.observed(
-                keys, version: event["code_version"], among: event["versions"]?.array ?? [], at: path, migratedBy: code)
+                keys, version: event["code_version"], among: event["versions"]?.array ?? [],
+                isUnmigrated: event["unmigrated"] == .bool(true), at: path, migratedBy: code)
         }
     }
 

@@ -35,6 +35,7 @@ public struct ListedActor<Actor: TypedActor>: Sendable {
     fileprivate let version: ExactJSON
     /// The versions of its type, in the order in which the mesh first saw them.
     fileprivate let versions: [ExactJSON]
+    fileprivate let isUnmigrated: Bool
 
     /// Its state. One that needs migrating throws `unmigrated_state`.
     public var state: Actor.State { get throws { try self.observed(by: nil) } }
@@ -44,7 +45,8 @@ public struct ListedActor<Actor: TypedActor>: Sendable {
 
     private func observed(by code: Actor?) throws -> Actor.State {
         try StoredState<Actor>.observed(
-            self.stored, version: self.version, among: self.versions, at: self.actor.path, migratedBy: code)
+            self.stored, version: self.version, among: self.versions, isUnmigrated: self.isUnmigrated,
+            at: self.actor.path, migratedBy: code)
     }
 }
 
@@ -73,7 +75,8 @@ public struct ActorListing<Actor: TypedActor>: AsyncSequence, Sendable {
             else { throw AgentError(.invalidResponse, "the node listed an actor that is no \(Actor.self)") }
             return ListedActor(
                 actor: TypedActorRef(path: path, client: self.listing.client), keys: keys, stored: stored,
-                version: entry["code_version"] ?? .null, versions: self.versions)
+                version: entry["code_version"] ?? .null, versions: self.versions,
+                isUnmigrated: entry["unmigrated"] == .bool(true))
         }
     }
 

@@ -92,7 +92,7 @@ async def test_an_earlier_state_is_migrated_for_its_reader_and_a_newer_one_is_re
         assert [state async for _, state in desk.mesh.actors(desk.Chat)] == [Summary(count=7, notes="ann")]
         assert await anext(desk.mesh.watch(desk.ann)) == Summary(count=7, notes="ann")
         assert stored == {"posts": 7, "$version": "1"}
-        node._actor_versions["chat"]["3"], stored["$version"] = None, "3"
+        node._actor_versions["chat"]["3"], stored["$version"] = False, "3"
         with pytest.raises(MeshError, match="state of version 3, and Chat has version 2"):
             await anext(desk.mesh.actors(desk.Chat))
         node._existing(desk.ann).state = {"count": 7, "$version": "1"}
@@ -126,6 +126,10 @@ async def test_a_class_without_a_version_shows_no_state_that_awaits_a_migration_
                 await read()
             actor.state = stored | {"$version": "2"}
             assert await read() == Seen(7, uuid.UUID(int=1))
+        # No later version migrates, or the one that does was rolled back.
+        for node._actor_versions["chat"] in {"1": True, "2": False}, {"1": False, "2": False, "3": True}:
+            for actor.state in stored | {"$version": "1"}, stored | {"$version": "2"}:
+                assert await listed() == await watched() == Seen(7, uuid.UUID(int=1))
 
 
 async def test_a_timer_ends_a_life_and_its_listener_is_told(desk: Any) -> None:

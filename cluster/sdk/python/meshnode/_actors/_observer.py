@@ -19,7 +19,7 @@ _HINT = "call any of its methods, which migrates an earlier state, or watch its 
 async def observed_state(declared: ActorClass, path: str, entry: Mapping[str, Any]) -> Any:
     """`entry` has the `state`, its `code_version` if the node knows that, and all `versions` from the oldest.
 
-    It has `unmigrated` if the code that serves the actor is newer than the state.
+    `unmigrated` is true if a later version, up to the one that serves the actor, has a `migrate`.
     """
     stored, version, order = entry["state"], entry.get("code_version"), entry.get("versions")
     keys, fields = stored.keys() - set(RESERVED), declared.model.keys.keys()

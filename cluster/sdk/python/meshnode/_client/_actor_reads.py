@@ -86,9 +86,7 @@ class ActorReads(Client):
         while True:
             page = await self._transport.get("/v1/states", pattern=pattern, after=after)
             for entry in page["actors"]:
-                versions = page.get("versions")
-                is_behind = bool(versions) and entry.get("code_version") != versions[-1]
-                known = {"code_version": None, "versions": versions, "unmigrated": is_behind, **entry}
+                known = {"code_version": None, "versions": page.get("versions"), **entry}
                 state = await observed_state(declared, entry["path"], known)
                 yield cast("type[A]", ActorRef(declared, entry["path"])), state
             if (after := page.get("next")) is None:

@@ -101,7 +101,7 @@ class ActorRoutes:
         response = web.StreamResponse(headers={"Content-Type": "text/event-stream"})
         await response.prepare(request)
         while True:
-            changed, data = actor.changed, json.dumps(self._watched(actor))
+            changed, data = actor.changed, json.dumps(self._entry(actor))
             await response.write(f"event: state\nid: {actor.version}\ndata: {data}\n\n".encode())
             await changed.wait()
 
@@ -131,16 +131,13 @@ class ActorRoutes:
         listed = {"actors": page, "versions": page[0]["versions"] if page else []}
         return web.json_response(listed | {"next": page[-1]["path"] if len(paths) > len(page) else None})
 
-    def _watched(self, actor: FakeActor) -> Frame:
-        entry, own = self._entry(actor), actor.contract.get("version")
-        current = entry["versions"][entry["versions"].index(own) :] if own else None
-        is_unmigrated = current is not None and actor.state and entry["code_version"] not in current
-        return entry | {"unmigrated": True} if is_unmigrated else entry
-
     def _entry(self, actor: FakeActor) -> Frame:
-        state, versions = dict(actor.state), list(self._node._actor_versions[actor.name])
-        entry = {"path": actor.path, "version": actor.version, "code_version": state.pop("$version", None)}
-        return entry | {"state": state, "versions": versions}
+        state, migrates = dict(actor.state), self._node._actor_versions[actor.name]
+        stored_by, current, versions = state.pop("$version", None), actor.contract.get("version"), list(migrates)
+        later = versions[versions.index(stored_by) + 1 :] if stored_by in versions else versions
+        pending = later[: later.index(current) + 1] if actor.state and current in later else []
+        entry = {"path": actor.path, "version": actor.version, "code_version": stored_by, "state": state}
+        return entry | {"versions": versions, "unmigrated": any(migrates[each] for each in pending)}
 
 
 def _body(method: str | None, args: Any) -> Any:

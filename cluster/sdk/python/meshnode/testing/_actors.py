@@ -29,7 +29,7 @@ class ActorHost(RunHost, Protocol):
     dead_letters: list[DeadLetter]
     actors: dict[str, FakeActor]
     _actor_contracts: dict[str, Frame]
-    _actor_versions: defaultdict[str, dict[str, None]]
+    _actor_versions: defaultdict[str, dict[str, bool]]
 
     def actor(self, path: str) -> FakeActor | None: ...
     def work(self) -> None: ...

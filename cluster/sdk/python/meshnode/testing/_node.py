@@ -105,7 +105,8 @@ class FakeNode:
         self.peers: list[Peer] = []
         self._patterns: dict[str, str] = {}
         self._actor_contracts: dict[str, Frame] = {}
-        self._actor_versions: defaultdict[str, dict[str, None]] = defaultdict(dict)
+        self._actor_versions: defaultdict[str, dict[str, bool]] = defaultdict(dict)
+        """The versions of each type, oldest first, and whether each has had a `migrate`."""
         self._offset = 0.0
         self._exits = contextlib.AsyncExitStack()
         self.runs: dict[str, FakeRun] = {}
@@ -370,7 +371,8 @@ class FakeNode:
             self._patterns["/".join(parts)] = actor["name"]
             self._actor_contracts[actor["name"]] = actor
             if "version" in actor:
-                self._actor_versions[actor["name"]][actor["version"]] = None
+                migrates = self._actor_versions[actor["name"]]
+                migrates[actor["version"]] = migrates.get(actor["version"]) or actor.get("migrates", False)
         peer.send(
             {
                 "type": "welcome",

@@ -17,7 +17,7 @@ const hint = "call any of its methods, which migrates it, or use its path for th
 /**
  * The state that the next turn would get. `storedBy` is the version that has stored it, which is null for code without
  * one, and undefined if the node does not say. `versions` are the type's, the oldest first. `isUnmigrated` says that
- * the code which serves the actor is newer than the state.
+ * a later version, up to the one that serves the actor, has a `migrate`.
  */
 export async function observed(
   observer: Observer,

@@ -114,10 +114,8 @@ export async function* actors(transport: Transport, type: unknown, ids: Record<s
   do {
     const deadline = new Deadline(`the list of ${pattern}`, options);
     const page: Page = await transport.json({ path: withQuery("/v1/states", { pattern, after }) }, deadline);
-    const latest = page.versions?.at(-1);
     for (const { path, state, code_version: storedBy = null, unmigrated } of page.actors) {
-      const isUnmigrated = unmigrated ?? (latest !== undefined && storedBy !== latest);
-      const parsed = await type.address(path).parseState(state, storedBy, page.versions, isUnmigrated);
+      const parsed = await type.address(path).parseState(state, storedBy, page.versions, unmigrated);
       yield { path, params: type.pattern.params(path), state: parsed };
     }
     after = page.next ?? undefined;
