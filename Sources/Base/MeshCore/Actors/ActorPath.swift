@@ -11,6 +11,7 @@ public struct ActorPath: Hashable, Comparable, Sendable, CustomStringConvertible
     public let description: String
 
     public var segments: [Substring] { self.description.split(separator: "/") }
+    public var segmentCount: Int { self.description.utf8.count { $0 == UInt8(ascii: "/") } }
 
     /// `/meshnode/` belongs to built-in actors.
     public var isReserved: Bool { self.description.hasPrefix("/meshnode/") || self.description == "/meshnode" }

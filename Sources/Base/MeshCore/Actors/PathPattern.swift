@@ -81,13 +81,22 @@ public struct PathPattern: Hashable, Sendable, CustomStringConvertible {
         return literals + (self.literalPrefix < self.segments.count ? "/" : "")
     }
 
-    public func matches(_ path: ActorPath) -> Bool { self.matches(path.segments) }
-
-    /// The segments of a path, for whoever tries several patterns on it.
-    package func matches(_ parts: [Substring]) -> Bool {
-        guard parts.count == self.segments.count else { return false }
-        return zip(parts, self.segments).allSatisfy { part, segment in
-            if case .literal(let text) = segment { part == text } else { true }
+    /// Each call resolves its path several times, so this compares bytes and allocates nothing.
+    public func matches(_ path: ActorPath) -> Bool {
+        var bytes = path.description.utf8.makeIterator()
+        var byte = bytes.next()
+        for segment in self.segments {
+            guard byte == UInt8(ascii: "/") else { return false }
+            byte = bytes.next()
+            switch segment {
+            case .literal(let text):
+                for expected in text.utf8 {
+                    guard byte == expected else { return false }
+                    byte = bytes.next()
+                }
+            case .placeholder: while byte != nil, byte != UInt8(ascii: "/") { byte = bytes.next() }
+            }
         }
+        return byte == nil
     }
 }

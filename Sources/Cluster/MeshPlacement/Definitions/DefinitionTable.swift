@@ -76,8 +76,7 @@ public struct DefinitionTable: Sendable {
 
     /// Who answers at a path: the longest literal prefix wins, then the most literals, then the first name.
     public func resolve(_ path: ActorPath) -> AppliedDefinition? {
-        let segments = path.segments
-        return self.candidates[segments.count].first { $0.definition?.path.matches(segments) ?? false }
+        self.candidates[path.segmentCount].first { $0.definition?.path.matches(path) ?? false }
     }
 
     /// The refusal of a change that expects another `digest(around:)`.

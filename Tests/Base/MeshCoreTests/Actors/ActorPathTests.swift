@@ -64,6 +64,10 @@ struct PathPatternTests {
         #expect(!pattern.matches(try ActorPath("/text/wordcount")))
         #expect(!pattern.matches(try ActorPath("/text/wordcount/a/b")))
         #expect(!pattern.matches(try ActorPath("/text/other/a")))
+        #expect(!pattern.matches(try ActorPath("/text/wordcounts/a")))
+        #expect(!pattern.matches(try ActorPath("/text/word/a")))
+        #expect(try !PathPattern("/{kind}/a").matches(ActorPath("/text/ab")))
+        #expect(try PathPattern("/{kind}/a").matches(ActorPath("/text/a")))
         #expect(pattern.literalPrefix == 2)
         #expect(pattern.description == "/text/wordcount/{key}")
     }
