@@ -55,9 +55,15 @@ final class Hosting: Sendable {
         self.step(.ask(query, placement, group, isPooled: hosting?.pool != nil, preferred: preferred))
     }
 
-    func run(_ order: TurnOrder, on host: Host, of group: GroupID) {
+    func run(_ order: TurnOrder, on host: Host, of group: GroupID, in batch: inout FrameBatch) {
         guard host.node != self.local else { return self.send(.run(order, keys: nil), of: group, to: host.node) }
-        self.transmit(HostFrame.frames(for: order), of: group, to: host.node)
+        let frames = HostFrame.frames(for: order)
+        guard frames.count == 1, let partition = FirstGroups.partition(of: group) else {
+            // An order and the pieces of its state are queued together or not at all.
+            batch.send()
+            return self.transmit(frames, of: group, to: host.node)
+        }
+        batch.add(PeerFrame(kind: .hosting, body: frames[0].encoded(of: partition)), to: host.node)
     }
 
     func send(_ frame: HostFrame, of group: GroupID, to node: NodeID) {

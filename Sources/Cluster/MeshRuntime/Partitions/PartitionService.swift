@@ -59,7 +59,13 @@ final class PartitionService: ShardService {
             return effects
         }
         // What could not be sent goes back into the router, which then waits or asks somebody else.
-        let unsent = effects.compactMap { self.perform($0, from: source) }
+        var unsent: [PartitionRouter.Input] = []
+        var batch = self.surroundings.makeBatch()
+        for effect in effects {
+            if let input = self.perform(effect, from: source, in: &batch) { unsent.append(input) }
+        }
+        batch.send()
+        for number in batch.unsent { unsent.append(.unsent(number)) }
         if !unsent.isEmpty { self.route(unsent, from: source) }
     }
 
@@ -71,13 +77,20 @@ final class PartitionService: ShardService {
         self.executor.execute(at: due) { [weak self] in self?.route(.wake) }
     }
 
-    private func perform(_ effect: PartitionRouter.Effect, from source: RequestSource) -> PartitionRouter.Input? {
+    private func perform(
+        _ effect: PartitionRouter.Effect, from source: RequestSource, in batch: inout FrameBatch
+    ) -> PartitionRouter.Input? {
         switch effect {
         case .submit(let request, let partition):
             let isTaken = self.surroundings.submit(request, to: partition, from: source)
             guard !isTaken, let number = request.number else { return nil }
             return .unsent(number)
         case .send(let frame, let number, let node):
+            if case .message = frame {
+                batch.add(self.surroundings.encode(frame, number: number), to: node)
+                return nil
+            }
+            batch.send()
             guard !self.surroundings.send(frame, number: number, to: node) else { return nil }
             switch frame {
             // A delivery that is lost is delivered again by its lead; who lacks an answer asks again.
@@ -97,14 +110,17 @@ final class PartitionService: ShardService {
     func perform(_ outputs: [(group: GroupID, output: PartitionOutput)]) -> [ShardInput<PartitionRequest>] {
         var inputs: [ShardInput<PartitionRequest>] = []
         var answers: [PartitionRouter.Input] = []
+        var batch = self.surroundings.makeBatch()
         for (group, output) in outputs {
+            // Frames to one peer keep their order.
+            if !output.sharesFrames { batch.send() }
             switch output {
             case .answer(let requester, let answer):
-                if let local = self.answer(requester, answer) { answers.append(local) }
+                if let local = self.answer(requester, answer, in: &batch) { answers.append(local) }
             case .run(let order, let host):
                 if order.number == 1 { self.surroundings.evictor.noteActivation() }
                 guard let actor = self.kinds.inlineActor(at: order.path) else {
-                    self.surroundings.hosting?.run(order, on: host, of: group)
+                    self.surroundings.hosting?.run(order, on: host, of: group, in: &batch)
                     continue
                 }
                 let wall = self.clock().wall
@@ -131,18 +147,21 @@ final class PartitionService: ShardService {
             case .events(_, let events): for event in events { self.surroundings.notify(event) }
             }
         }
+        batch.send()
         self.route(answers)
         return inputs
     }
 
     /// Returns what the own router is to be told, for all that there is at once.
-    private func answer(_ requester: Requester, _ answer: PartitionAnswer) -> PartitionRouter.Input? {
+    private func answer(_ requester: Requester, _ answer: PartitionAnswer, in batch: inout FrameBatch)
+        -> PartitionRouter.Input?
+    {
         guard let node = requester.node else {
             guard !self.surroundings.operated(requester.number, answer) else { return nil }
             return .answer(requester.number, answer, from: self.local)
         }
         // Who does not hear it asks again, under the same place in a session.
-        _ = self.surroundings.send(.answer(answer), number: requester.number, to: node)
+        batch.add(self.surroundings.encode(.answer(answer), number: requester.number), to: node)
         return nil
     }
 
@@ -181,7 +200,9 @@ final class PartitionService: ShardService {
     /// To whoever this node takes for the leader.
     private func refer(_ requester: Requester, _ partition: Partition) {
         let leader = requester.node == nil ? nil : self.leader(of: partition).flatMap { $0 == self.local ? nil : $0 }
-        if let local = self.answer(requester, .elsewhere(leader)) { self.route(local) }
+        var batch = self.surroundings.makeBatch()
+        if let local = self.answer(requester, .elsewhere(leader), in: &batch) { self.route(local) }
+        batch.send()
     }
 
     func changed(_ roles: [ShardTurn<PartitionRequest, PartitionOutput>.RoleChange]) {
@@ -195,6 +216,16 @@ final class PartitionService: ShardService {
 
     func done(_ results: [(id: UInt64, result: GroupCommandResult)]) {
         for (id, result) in results { self.surroundings.done(id, result) }
+    }
+}
+
+extension PartitionOutput {
+    /// Whether its frames go into a `FrameBatch`.
+    fileprivate var sharesFrames: Bool {
+        switch self {
+        case .answer, .run: true
+        default: false
+        }
     }
 }
 

@@ -150,12 +150,16 @@ final class PartitionSurroundings: Sendable {
     }
 
     func send(_ frame: PartitionFrame, number: UInt64, to node: NodeID) -> Bool {
-        if case .message = frame { self.forwarded.increment() }
-        let body = frame.encoded(at: self.clock().wall)
-        let sent = self.network.send([PeerFrame(kind: .partition, correlation: number, body: body)], to: node)
-        if case .queued = sent { return true }
-        return false
+        self.network.send([self.encode(frame, number: number)], to: node) == .queued
     }
+
+    /// Also counts a message as forwarded.
+    func encode(_ frame: PartitionFrame, number: UInt64) -> PeerFrame {
+        if case .message = frame { self.forwarded.increment() }
+        return PeerFrame(kind: .partition, correlation: number, body: frame.encoded(at: self.clock().wall))
+    }
+
+    func makeBatch() -> FrameBatch { FrameBatch(over: self.network) }
 
     /// As planned: turns under way come to their end, and others begin at the heir.
     func handOver(_ group: GroupID, to heir: ReplicaID) {
