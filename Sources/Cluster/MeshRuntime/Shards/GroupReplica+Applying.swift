@@ -30,10 +30,7 @@ extension GroupReplica {
             outcomes.count == entries.count, "\(self.group): \(outcomes.count) outcomes of \(entries.count) entries")
         self.unhanded = last.position
         self.noteCommit(last.position)
-        if self.writeAt == .distantFuture {
-            let due = moment.now + self.environment.settings.writeDelay
-            self.writeAt = self.environment.settings.raft.aligned(due, at: moment.now)
-        }
+        self.scheduleWrite(at: moment.now)
         if self.writeAt <= moment.now
             || self.batch.byteCount + self.values.unflushedBytes >= self.environment.settings.writeBytes
         {
@@ -56,6 +53,12 @@ extension GroupReplica {
             self.owedApplied = last.index
         }
         self.drain(at: moment, into: &turn)
+    }
+
+    private func scheduleWrite(at now: Instant) {
+        let delay = self.environment.settings.writeDelay
+        if self.writeAt == .distantFuture { self.writeBy = now + delay * self.environment.settings.writeDelaysMax }
+        self.writeAt = self.environment.settings.raft.aligned(min(now + delay, self.writeBy), at: now)
     }
 
     private func noteCommit(_ position: LogPosition) {

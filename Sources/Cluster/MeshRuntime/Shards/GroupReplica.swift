@@ -73,6 +73,8 @@ final class GroupReplica<Lead: GroupLead> {
     var unhanded: LogPosition?
     var batch = StateBatch()
     var writeAt = Instant.distantFuture
+    /// Further entries put `writeAt` off until then at most.
+    var writeBy = Instant.distantFuture
     /// Handed to the disk and not yet written, oldest first.
     var unwritten: Deque<(through: LogIndex, bytes: Int)> = []
     var unwrittenBytes = 0

@@ -8,6 +8,8 @@ public struct ShardSettings: Sendable {
     public var groups = Partition.countDefault + 1
     /// How long applied state waits for more before it is written. A crash costs applying as much again from the log.
     public var writeDelay = Duration.milliseconds(250)
+    /// While entries keep coming it waits on, up to so many delays in all. Their changes to a key then share one write.
+    public var writeDelaysMax = 4
     /// It waits no longer once there is so much.
     public var writeBytes = 1 << 20
     /// The per-group limits on applied state that has not reached the disk yet.

@@ -40,4 +40,16 @@ struct LateWritingTests {
         // A read of the key, three writes of entries, and one of the state.
         #expect(mesh.nodes[0].disk.jobs - jobs == 5)
     }
+
+    @Test("waits longer while entries keep coming, but not for ever")
+    func writtenLater() throws {
+        var mesh = Self.founded()
+        let written = try #require(mesh.nodes[0].disk.groups[Self.group]?.applied)
+        for id in 10..<21 as Range<UInt64> {
+            mesh.step(0, Self.add(id))
+            mesh.pass(.milliseconds(100))
+            if id == 17 { #expect(mesh.nodes[0].disk.groups[Self.group]?.applied == written) }
+        }
+        #expect(mesh.nodes[0].disk.groups[Self.group]?.applied != written)
+    }
 }
