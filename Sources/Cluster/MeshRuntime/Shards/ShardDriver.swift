@@ -33,6 +33,8 @@ public final class ShardDriver<Lead: GroupLead>: Sendable {
         var shard: Shard<Lead>
         /// Out of the inbox, for this turn and those after it.
         var waiting: Deque<Input> = []
+        /// Half of the weight that was last taken out of the inbox.
+        var share = 0
         /// The alarms that the executor has, the earliest last. None can be taken back, so none is set twice.
         var alarms: [Instant] = []
     }
@@ -40,6 +42,8 @@ public final class ShardDriver<Lead: GroupLead>: Sendable {
     /// What ends a turn though more waits: so that the disk begins with some of it while the rest is worked on, and clients
     /// with their next requests. Without an end all that waits would go back and forth between shard and disk, in turns.
     private static var turnWeightMax: Int { 32 }
+    /// A longer queue is worked off in halves, which share more frames, entries and fsyncs, if a half takes no longer than this.
+    private static var longTurnMax: Duration { .milliseconds(2) }
 
     /// Rounds of answers at once and what they lead to in one turn; then others have theirs.
     private static var inlineRoundsMax: Int { 64 }
@@ -170,14 +174,17 @@ public final class ShardDriver<Lead: GroupLead>: Sendable {
             // What waits in the inbox is limited, so it stays there until its turn has come.
             let (urgent, inputs, isLeft) = self.takeInbox(if: owned.waiting.isEmpty)
             owned.waiting.append(contentsOf: inputs)
+            if !inputs.isEmpty { owned.share = inputs.reduce(0) { $0 + $1.weight } / 2 }
             // Sampled after the inputs were taken from their queue.
             let moment = self.clock()
             for input in urgent { owned.shard.step(input, at: moment) }
             // The queue gets as much time as they took, or a starved node would do nothing but answer heartbeats.
             let fairEnd =
                 urgent.isEmpty || owned.waiting.isEmpty ? nil : moment.now + (self.clock().now - moment.now) * 2
+            let (share, longEnd) = (owned.share, moment.now + Self.longTurnMax)
             var weight = 0
-            while weight < Self.turnWeightMax || fairEnd.map({ self.clock().now < $0 }) == true,
+            while weight < Self.turnWeightMax || weight < share && self.clock().now < longEnd
+                || fairEnd.map({ self.clock().now < $0 }) == true,
                 let input = owned.waiting.popFirst()
             {
                 weight += input.weight

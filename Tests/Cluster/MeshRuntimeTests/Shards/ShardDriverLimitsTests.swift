@@ -48,7 +48,7 @@ struct ShardDriverLimitsTests {
             driver.submit(.command(UInt64(group), GroupID(group), .create(incarnation)))
         }
         executor.runOnce()
-        #expect(1..<100 ~= storage.created)
+        #expect(storage.created == 50)
         // What comes meanwhile waits behind the rest, and is not forgotten.
         driver.submit(.command(100, GroupID(100), .create(GroupIncarnation(counter: 1, id: 1))))
         executor.run()
