@@ -21,13 +21,17 @@ struct MessageAnswer: Sendable {
     var status: HTTPResponse.Status { self.isCall ? .ok : .accepted }
 
     func parts(of reply: MessageReply) -> (headers: HTTPFields, body: [UInt8]) {
-        let body =
-            self.isCall
-            ? reply.body : JSON.encode(MessageReceipt(id: reply.id, path: self.path.description, count: self.count))
+        let body = self.isCall ? reply.body : self.receipt(for: reply.id)
         let type = !self.isCall || isJSON(body) ? "application/json" : "application/octet-stream"
         var headers: HTTPFields = [.contentType: type, .messageID: reply.id]
         if let position = reply.position { headers.append(HTTPField(name: .position, value: position)) }
         return (headers, body)
+    }
+
+    /// A `MessageReceipt` as JSON, without the cost of an encoder. Neither an id nor a path has a character to escape.
+    private func receipt(for id: String) -> [UInt8] {
+        let count = self.count.map { #""count":\#($0),"# } ?? ""
+        return Array(#"{\#(count)"id":"\#(id)","path":"\#(self.path.description)"}"#.utf8)
     }
 
     func response(with reply: MessageReply) -> Response {

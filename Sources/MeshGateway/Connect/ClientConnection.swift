@@ -20,6 +20,8 @@ final class ClientConnection: Sendable {
     private let login: ConnectionLogin
     private let service: RequestService
     private let open = Mutex(OpenRequests())
+    /// The metrics of the calls and sends that succeed, by route.
+    private let successes = Mutex<[String: RequestMetrics.Series]>([:])
     private let outbox = MessageQueue(bytesMax: 4 << 20)
     /// Each job holds a place of the connection or of the listener, so the stream needs no limit of its own.
     private let jobs = AsyncStream.makeStream(of: Job.self)
@@ -159,7 +161,7 @@ final class ClientConnection: Sendable {
             if case .succeeded(let reply) = result, reply.body.count <= ResponseFrame.partBytesMax, !self.outbox.isFull
             {
                 let (headers, body) = answer.parts(of: reply)
-                metrics.record(answer.label, status: answer.status.code, since: start)
+                self.series(of: answer, in: metrics).record(since: start)
                 return self.end(id, with: ResponseFrame.whole(id, status: answer.status, headers: headers, body: body))
             }
             let exchange = FrameExchange()
@@ -180,6 +182,13 @@ final class ClientConnection: Sendable {
                 return response
             }
         }
+    }
+
+    private func series(of answer: MessageAnswer, in metrics: RequestMetrics) -> RequestMetrics.Series {
+        if let known = self.successes.withLock({ $0[answer.label] }) { return known }
+        let series = metrics.series(answer.label, status: answer.status.code)
+        self.successes.withLock { $0[answer.label] = series }
+        return series
     }
 
     // MARK: Other requests

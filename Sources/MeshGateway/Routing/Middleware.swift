@@ -9,6 +9,17 @@ typealias Next = @concurrent (Request, GatewayContext) async throws -> Response
 
 /// Counts and times requests by route.
 struct RequestMetrics: RouterMiddleware {
+    /// The metrics of one route and status.
+    struct Series: Sendable {
+        let counter: Counter
+        let timer: Metrics.Timer
+
+        func record(since start: ContinuousClock.Instant) {
+            self.counter.increment()
+            self.timer.recordNanoseconds((ContinuousClock.now - start).nanoseconds)
+        }
+    }
+
     /// Counted when the caller hung up before the response, as nginx does.
     private static let hungUpStatus = 499
 
@@ -25,13 +36,24 @@ struct RequestMetrics: RouterMiddleware {
 
     /// A request without a `start` is counted but not timed.
     func record(_ route: String, status: Int, since start: ContinuousClock.Instant?) {
+        self.counter(route, status: status).increment()
+        guard let start else { return }
+        self.timer(route).recordNanoseconds((ContinuousClock.now - start).nanoseconds)
+    }
+
+    /// For a caller that records many such requests, since finding a series costs more than adding to it.
+    func series(_ route: String, status: Int) -> Series {
+        Series(counter: self.counter(route, status: status), timer: self.timer(route))
+    }
+
+    private func counter(_ route: String, status: Int) -> Counter {
         Counter(
             label: "meshnode_http_requests", dimensions: [("route", route), ("status", "\(status)")],
-            factory: self.registry
-        ).increment()
-        guard let start else { return }
+            factory: self.registry)
+    }
+
+    private func timer(_ route: String) -> Metrics.Timer {
         Metrics.Timer(label: "meshnode_http_request", dimensions: [("route", route)], factory: self.registry)
-            .recordNanoseconds((ContinuousClock.now - start).nanoseconds)
     }
 }
 
