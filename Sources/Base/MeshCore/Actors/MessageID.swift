@@ -43,7 +43,17 @@ public struct Fingerprint: Hashable, Sendable {
 
     /// Creates the fingerprint of an idempotency key. Keys are scoped per path.
     public init(ofKey key: String, path: ActorPath) {
-        self.init(of: Array(path.description.utf8) + [0] + Array(key.utf8))
+        self.init(ofKey: key, path: path, scope: [])
+    }
+
+    /// - Parameter scope: see `Envelope.Caller.keyScope`.
+    public init(ofKey key: String, path: ActorPath, scope: [UInt8]) {
+        var name = scope
+        name.reserveCapacity(scope.count + path.description.utf8.count + 1 + key.utf8.count)
+        name += path.description.utf8
+        name.append(0)
+        name += key.utf8
+        self.init(of: name)
     }
 }
 

@@ -35,7 +35,7 @@ public struct IdempotencyRecord: Hashable, Sendable {
     }
 
     public func encoded() -> [UInt8] {
-        var writer = WireWriter()
+        var writer = WireWriter(capacity: self.slot == nil ? 64 : 128)
         writer.write(self.body)
         writer.write(self.id)
         writer.write(self.page)

@@ -33,6 +33,7 @@ public struct KeySlot: Hashable, Sendable {
         else { return nil }
         // The text of an ordinary key's fingerprint begins with a slash, so the two never meet.
         var name = scope
+        name.reserveCapacity(scope.count + key.utf8.count + path.description.utf8.count)
         name += key.utf8[..<parts[2].startIndex]
         name += path.description.utf8.dropFirst().prefix { $0 != UInt8(ascii: "/") }
         self.init(record: Fingerprint(of: name), number: number)
@@ -46,17 +47,6 @@ public struct KeySlot: Hashable, Sendable {
         else { return nil }
         let value = digits.reduce(0 as UInt64) { 10 * $0 + UInt64($1 - UInt8(ascii: "0")) }
         return value < limit ? value : nil
-    }
-}
-
-extension Fingerprint {
-    /// - Parameter scope: see `Envelope.Caller.keyScope`.
-    public init(ofKey key: String, path: ActorPath, scope: [UInt8]) {
-        guard !scope.isEmpty else {
-            self.init(ofKey: key, path: path)
-            return
-        }
-        self.init(of: scope + Array(path.description.utf8) + [0] + Array(key.utf8))
     }
 }
 

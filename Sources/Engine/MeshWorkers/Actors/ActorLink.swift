@@ -99,19 +99,22 @@ struct ActorLink: Sendable {
     var isPiped: Bool { if case .piped = self.way { true } else { false } }
 
     mutating func send(_ frame: [UInt8]) {
-        self.unsent.append(frame)
         self.flush()
+        if !self.unsent.isEmpty || !self.offer(frame) { self.unsent.append(frame) }
+    }
+
+    mutating func flush() {
+        guard !self.unsent.isEmpty else { return }
+        let taken = self.unsent.prefix { self.offer($0) }
+        self.unsent = Array(self.unsent.dropFirst(taken.count))
     }
 
     /// A link that has ended takes nothing, and its receiver hears of the end.
-    mutating func flush() {
-        let taken = self.unsent.prefix { frame in
-            switch self.way {
-            case .local(let slot): (try? slot.offer(frame)) == true
-            case .piped(let outgoing, _): (try? outgoing.offer(frame)) == true
-            }
+    private func offer(_ frame: [UInt8]) -> Bool {
+        switch self.way {
+        case .local(let slot): (try? slot.offer(frame)) == true
+        case .piped(let outgoing, _): (try? outgoing.offer(frame)) == true
         }
-        self.unsent = Array(self.unsent.dropFirst(taken.count))
     }
 
     /// Has the worker stop the activation.

@@ -68,8 +68,11 @@ final class ServedActor: Sendable {
     {
         var envelope = order.envelope
         envelope.message.id = self.visibleID(of: order, in: code)
-        var turn = Array(#"{"type":"turn","message":"#.utf8)
-        turn += ExecLine.request(envelope, path: order.path, state: nil).dropLast()
+        let request = ExecLine.request(envelope, path: order.path, state: nil)
+        var turn: [UInt8] = []
+        turn.reserveCapacity(request.count + 160)
+        turn += #"{"type":"turn","message":"#.utf8
+        turn += request.dropLast()
         if let messageTry = order.messageTry { turn += #","try":"\#(messageTry)""#.utf8 }
         if case let stored = order.envelope.message.id, stored != envelope.message.id {
             turn += #","run_seed":"\#(stored)""#.utf8

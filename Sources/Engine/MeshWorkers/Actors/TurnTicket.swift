@@ -24,7 +24,9 @@ struct TurnTicket: Sendable {
     /// Of a turn that is answered now.
     func pace(since began: ContinuousClock.Instant, timeout: Duration?) -> TurnWindow.Pace {
         let now = ContinuousClock.now
-        guard let due = [self.deadline, timeout.map { began + $0 }].compactMap(\.self).min() else { return .quick }
+        let limit = timeout.map { began + $0 }
+        guard var due = self.deadline ?? limit else { return .quick }
+        if let limit, limit < due { due = limit }
         return due <= now ? .late : now - began < due - now ? .quick : .slow
     }
 

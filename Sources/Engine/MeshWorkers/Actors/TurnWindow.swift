@@ -181,11 +181,12 @@ struct TurnWindow: Sendable {
         guard let oldest = self.places.first else { return true }
         // With a second turn in hand, the worker does not idle while its answer travels.
         let isSecond = self.places.count == 1 && self.lanes[lane].cost != nil && self.lanes[oldest.lane].cost != nil
-        var room = self.capacity * (isSecond ? 5 : 1)
-        for case let timeout? in [self.lanes[lane].key.timeout, self.lanes[oldest.lane].key.timeout] {
-            room = min(room, timeout / 2)
-        }
-        return self.load + self.cost(of: lane) <= room && now - oldest.given < self.capacity * 3
+        let room = self.capacity * (isSecond ? 5 : 1)
+        let load = self.load + self.cost(of: lane)
+        // It must take at most half of either turn's timeout. Dividing a duration is slow.
+        if let timeout = self.lanes[lane].key.timeout, load + load > timeout { return false }
+        if let timeout = self.lanes[oldest.lane].key.timeout, load + load > timeout { return false }
+        return load <= room && now - oldest.given < self.capacity * 3
     }
 
     private func cost(of lane: Int) -> Duration { self.lanes[lane].cost ?? self.capacity }

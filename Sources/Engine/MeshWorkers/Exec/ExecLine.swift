@@ -180,8 +180,10 @@ public enum ExecLine {
             throw .crashed("it answered a different message than the one it was given: \(self.quoted(line))")
         }
         // A null counts as absent, except that it deletes the state.
-        let members = all.filter { line[$0.value].first != UInt8(ascii: "n") }
-        switch (members["reply"], members["error"]) {
+        func member(_ name: String) -> Range<Int>? {
+            all[name].flatMap { line[$0].first == UInt8(ascii: "n") ? nil : $0 }
+        }
+        switch (member("reply"), member("error")) {
         case (let reply, nil):
             let state = all["state"].map { Array(trimmed(line[$0])) }
             if let state, state.count > StateChange.valueBytesMax {
@@ -192,16 +194,16 @@ public enum ExecLine {
                 throw .answerIsTooLarge("its reply has \(turn.reply.count) bytes; the limit is \(Message.bodyBytesMax)")
             }
             do throws(JSONFields.Mistake) {
-                turn.sendings = try elements(members["send"], of: line, "send", max: sendingsMax) {
+                turn.sendings = try elements(member("send"), of: line, "send", max: sendingsMax) {
                     text, name throws(JSONFields.Mistake) in try TurnAnswer.Sending(text, of: name)
                 }
-                turn.timers = try elements(members["timers"], of: line, "timers", max: Turn.timersMax) {
+                turn.timers = try elements(member("timers"), of: line, "timers", max: Turn.timersMax) {
                     text, name throws(JSONFields.Mistake) in try TurnAnswer.Timer(text, of: name)
                 }
             } catch { throw .invalidAnswer("\(error)") }
             return Answer(turn: turn, state: state)
         case (nil, let failure?):
-            guard members["state"] == nil, members["send"] == nil, members["timers"] == nil, members["rows"] == nil
+            guard member("state") == nil, member("send") == nil, member("timers") == nil, member("rows") == nil
             else {
                 throw .invalidAnswer(
                     "it has an error and other fields, but a failed turn cannot change or send anything")
