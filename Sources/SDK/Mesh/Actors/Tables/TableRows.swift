@@ -116,7 +116,7 @@ public struct TableRows<Key: TableKey, Value: Codable & Sendable>: Sendable {
         if let migrate = self.table.migrate, found ?? "" != self.turn.version, !isNewer {
             json = try json.migrated { try migrate(&$0, found) }
         }
-        let origin = TurnRows.Origin(value: json, newerVersion: isNewer ? found : nil)
+        let origin = TurnRows.Source(value: json, newerVersion: isNewer ? found : nil)
         self.turn.setOrigin(origin, of: row["key"] ?? .null, in: self.table.name)
         do { return try convert(json, code: .invalidValue, as: self.name(of: row)) } catch {
             throw AgentError("invalid_state", error.message, hint: "convert it in the table's migrate")

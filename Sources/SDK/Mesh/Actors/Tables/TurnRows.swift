@@ -5,7 +5,7 @@ internal import Synchronization
 /// The rows that one turn has written, and its way to the stored ones.
 final class TurnRows: Sendable {
     /// A row as the turn has read it, with the keys that this code does not know.
-    struct Origin: Sendable {
+    struct Source: Sendable {
         var value: ExactJSON
         /// Nil unless a newer version has stored it.
         var newerVersion: String?
@@ -20,7 +20,7 @@ final class TurnRows: Sendable {
     private let message: String
     /// By table, and by the JSON of the key, since `String` takes two spellings of `é` for one.
     private let pending = Mutex<[String: [[UInt8]: ExactJSON]]>([:])
-    private let origins = Mutex<[String: [[UInt8]: Origin]]>([:])
+    private let origins = Mutex<[String: [[UInt8]: Source]]>([:])
 
     init(path: String, message: String, version: String, newerVersions: NewerVersions, link: ActivationLink) {
         self.path = path
@@ -39,11 +39,11 @@ final class TurnRows: Sendable {
         self.pending.withLock { $0[table]?[JSON.encode(key)] }
     }
 
-    func origin(of key: ExactJSON, in table: String) -> Origin? {
+    func origin(of key: ExactJSON, in table: String) -> Source? {
         self.origins.withLock { $0[table]?[JSON.encode(key)] }
     }
 
-    func setOrigin(_ origin: Origin?, of key: ExactJSON, in table: String) {
+    func setOrigin(_ origin: Source?, of key: ExactJSON, in table: String) {
         self.origins.withLock { $0[table, default: [:]][JSON.encode(key)] = origin }
     }
 

@@ -1,6 +1,6 @@
 // A browser's own WebSocket. It can send no header, and shows neither pings nor the status of a refusal.
 
-import { MeshError } from "../errors.ts";
+import { sdkError } from "../errors.ts";
 import type { NodeAddress } from "../nodes.ts";
 import { attempt } from "../values.ts";
 import { framesIn } from "./frames.ts";
@@ -30,7 +30,7 @@ export class BrowserWire {
    * connections, so a node that does not answer at all is `is_unreachable`, and is tried over a WebSocket again.
    */
   static async open(node: NodeAddress, path: string, renew?: () => Promise<string>): Promise<BrowserWire> {
-    const failure = (details: Record<string, unknown>) => new MeshError("connection_failed", node.url, { details });
+    const failure = (details: Record<string, unknown>) => sdkError("connection_failed", node.url, { details });
     for (let isReachable = false; ; isReachable = true) {
       // A page's policy may forbid the WebSocket, and some browsers then throw.
       const wire = attempt(() => new BrowserWire(node, path, renew), undefined);
