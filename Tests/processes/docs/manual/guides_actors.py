@@ -2,7 +2,8 @@ from meshnode.testing import FakeNode
 
 
 async def check():
-    assert printed().splitlines() == ["30", "ann has paid", "ann has paid"], printed()
+    event = "message {'text': 'Where is my order?'}"
+    assert printed().splitlines() == ["30", event, "ann has paid", "ann has paid"], printed()
     await mesh.call("bill", "eve")
     assert await mesh.ask(eve.credit(1)) == 16
     assert await mesh.call("teller", "Hello") == "re: Hello"
