@@ -127,6 +127,8 @@ class Requests(ConnectionCase):
         call = {"method": "POST", "path": "/v1/call/slow/window", "body": str(marker)}
         # White space makes a call take 16 places.
         wide = {"method": "POST", "path": call["path"], "text": json.dumps(str(marker)) + " " * (15 << 14)}
+        # The first calls must still be open when the last has arrived.
+        wide["headers"] = {"Meshnode-Deadline-Ms": str(2 * PATIENCE * 1000)}
         echo = post("/v1/call/meshnode/echo/a", 1)
         with self.connected(self.key("admin")) as frames:
             ids = [frames.send(wide)[0] for _ in range(frames.limits["window"] // 16)]
