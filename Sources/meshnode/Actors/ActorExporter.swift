@@ -173,7 +173,9 @@ struct ActorExporter {
     private mutating func write(_ records: ArraySlice<[UInt8]>, after written: Int, ending: String) throws {
         for (place, record) in records.enumerated() {
             let start = self.lines.count
-            self.lines += record.dropLast()
+            // Appending `record.dropLast()` would copy byte by byte, through generic code.
+            self.lines += record
+            self.lines.removeLast()
             self.lines += #","n":\#(written + place + 1)\#(place == records.count - 1 ? ending : "")}"#.utf8
             guard self.output.format != .yaml else {
                 try self.output.showNext(Array(self.lines[start...])) {}
