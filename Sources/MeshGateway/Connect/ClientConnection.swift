@@ -26,12 +26,10 @@ final class ClientConnection: Sendable {
     /// Each job holds a place of the connection or of the listener, so the stream needs no limit of its own.
     private let jobs = AsyncStream.makeStream(of: Job.self)
 
-    init(_ login: ConnectionLogin, service: RequestService) {
+    init(_ login: ConnectionLogin) {
         self.login = login
-        self.service = service
+        self.service = login.connection.service
     }
-
-    private var opening: RoutedRequest { self.login.request }
 
     func serve(_ socket: WebSocket) async {
         let limits = [
@@ -99,7 +97,7 @@ final class ClientConnection: Sendable {
         }
         let isStranger = self.login.allowance != nil
         let lane = self.service.router.messageLane
-        let credential = lane?.current(self.opening.credential)
+        let credential = lane?.current(self.login.credential)
         let start = ContinuousClock.now
         var batch: [(id: UInt64, submission: Submission)] = []
         defer { self.submit(batch) }
@@ -203,7 +201,7 @@ final class ClientConnection: Sendable {
         let exchange = FrameExchange()
         guard self.take(id, frame, heldBy: .task(exchange)) else { return }
         // A later frame may bring another credential.
-        let (authority, headers) = (self.opening.authority, self.opening.headers)
+        let (authority, headers) = (self.login.authority, self.login.headers)
         self.respond(as: id, in: exchange, holding: permit) {
             var head = HTTPRequest(
                 method: frame.method, scheme: "http", authority: authority, path: frame.target,
@@ -239,9 +237,8 @@ final class ClientConnection: Sendable {
 
     /// Leaves the body to a listener, if the route has offered one. The request's task can then end.
     private func handOver(_ response: Response, as id: UInt64, in exchange: FrameExchange) -> Bool {
-        guard exchange.takeover != nil, response.body.contentLength == nil,
-            let loop = self.opening.connection?.channel.eventLoop
-        else { return false }
+        guard exchange.takeover != nil, response.body.contentLength == nil else { return false }
+        let loop = self.login.connection.channel.eventLoop
         var head = ResponseFrame(id)
         head.add(status: response.status, headers: response.headers)
         self.outbox.append(head.end("more"))

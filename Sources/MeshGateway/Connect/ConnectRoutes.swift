@@ -13,10 +13,9 @@ struct ConnectRoutes: RouteGroup {
             .get, Self.path, label: "connect", teams: .scoped, access: .answer, options: [.uncounted, .tokenInFrame]
         ) { request in
             let login = try request.connection.map { try ConnectionLogin(request, on: $0) }
-            return try await .webSocket(for: request, within: login?.allowance) { socket in
-                guard let login, let service = request.connection?.service else { return }
-                await ClientConnection(login, service: service).serve(socket)
-            }
+            // The closure lives as long as the connection, so it does not capture the request.
+            let client = login.map { ClientConnection($0) }
+            return try await .webSocket(for: request, within: login?.allowance) { await client?.serve($0) }
         }
     }
 }

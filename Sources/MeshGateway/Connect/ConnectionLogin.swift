@@ -17,7 +17,8 @@ final class ConnectionLogin: Sendable {
     }
 
     private struct State {
-        var request: RoutedRequest
+        var headers: HTTPFields
+        var credential: Credential
         var stranger: Stranger?
     }
 
@@ -25,13 +26,15 @@ final class ConnectionLogin: Sendable {
     /// Room for the largest token.
     private static let strangerBytesMax = 64 << 10
 
-    private let authenticator: Authenticator
+    let connection: Connection
+    /// The `Host` header of the upgrade request.
+    let authority: String?
     private let state: Mutex<State>
 
     /// Throws if the request has no credential, and too many others wait for theirs.
     init(_ request: RoutedRequest, on connection: Connection) throws(MeshError) {
         let router = connection.service.router
-        var state = State(request: request)
+        var state = State(headers: request.headers, credential: request.credential)
         if router.authenticator.lacksCredential(request.headers) {
             guard let place = router.strangerPlaces.take() else {
                 throw MeshError(
@@ -41,38 +44,39 @@ final class ConnectionLogin: Sendable {
             let allowance = ReadAllowance(bytes: Self.strangerBytesMax, on: connection.channel)
             state.stranger = Stranger(place: place, allowance: allowance, deadline: .now + Self.timeout)
         }
-        self.authenticator = router.authenticator
+        self.connection = connection
+        self.authority = request.authority
         self.state = Mutex(state)
-        if state.stranger != nil { self.watch(connection) }
+        if state.stranger != nil { self.watch() }
     }
 
-    /// The upgrade request, with the latest credential in it and in its headers.
-    var request: RoutedRequest { self.state.withLock { $0.request } }
+    var credential: Credential { self.state.withLock { $0.credential } }
+    /// The headers of the upgrade request, with the latest token in them.
+    var headers: HTTPFields { self.state.withLock { $0.headers } }
     /// Nil once the connection has a credential.
     var allowance: ReadAllowance? { self.state.withLock { $0.stranger?.allowance } }
 
     /// Takes the token of a frame. Returns the answer, and whether the requests that are open may go on under it.
     func accept(_ token: String) async throws -> (answer: [UInt8], keepsRequests: Bool) {
-        var request = self.request
-        let earlier = request.credential
-        let isRenewal = request.headers.contains(.authorization)
-        if isRenewal { try self.authenticator.policy.countOnThisNode(earlier) }
-        request.headers[.authorization] = "Bearer " + token
+        let authenticator = self.connection.service.router.authenticator
+        let earlier = self.credential
+        var headers = self.headers
+        let isRenewal = headers.contains(.authorization)
+        if isRenewal { try authenticator.policy.countOnThisNode(earlier) }
+        headers[.authorization] = "Bearer " + token
         let head = HTTPRequest(
-            method: .get, scheme: "http", authority: request.authority, path: ConnectRoutes.path,
-            headerFields: request.headers)
-        let credential = try await self.authenticator.credential(
+            method: .get, scheme: "http", authority: self.authority, path: ConnectRoutes.path, headerFields: headers)
+        let credential = try await authenticator.credential(
             of: Request(head: head, body: RequestBody(buffer: ByteBuffer())), for: .answer)
         guard !isRenewal || credential.caller.isSamePerson(as: earlier.caller) else {
             throw AccessError(.forbidden, "this token is for another user", hint: "open a new connection with it")
         }
-        (request.credential, request.acting) = (credential, nil)
-        let stranger = self.state.withLock { [request] state in
-            state.request = request
+        let stranger = self.state.withLock { [headers] state in
+            (state.headers, state.credential) = (headers, credential)
             return state.stranger.take()
         }
         stranger?.allowance.lift()
-        request.connection.map(self.watch)
+        self.watch()
         var answer: JSONObject = ["authorized": true]
         answer["expires_in_ms"] = credential.expires.map { .integer(max(0, Int(clamping: $0) - Int(wallClock()))) }
         return (
@@ -80,11 +84,11 @@ final class ConnectionLogin: Sendable {
         )
     }
 
-    private func watch(_ connection: Connection) {
-        connection.close(unless: { [weak self] in
+    private func watch() {
+        self.connection.close(unless: { [weak self] in
             guard
                 let (deadline, isValid) = self?.state.withLock({
-                    ($0.stranger?.deadline, $0.request.credential.isValid)
+                    ($0.stranger?.deadline, $0.credential.isValid)
                 })
             else { return false }
             return deadline.map { .now < $0 } ?? isValid?() ?? true

@@ -7,19 +7,28 @@ internal import MeshEngine
 internal import NIOCore
 
 /// The part of HTTP around the router: `100 Continue`, `HEAD`, writing the response, and ending the connection.
-struct RequestService: Sendable {
+///
+/// It is a class because each connection would otherwise hold about ten copies of it, in closures and task frames.
+final class RequestService: Sendable {
     let router: GatewayRouter
     let limits: HTTPGateway.Limits
     let metrics: PrometheusRegistry
     let logger: Logger
     /// For the requests that the clients' connections of this listener serve in tasks.
-    let framePlaces = Permits(Self.framesMax)
+    let framePlaces = Permits(RequestService.framesMax)
 
     static let framesMax = 65_536
 
     /// What the peer is still sending when its answer is already gone; after that the connection is cut.
     private static let drainedBytesMax = 8 << 20
     private static let drainTimeout = Duration.seconds(2)
+
+    init(router: GatewayRouter, limits: HTTPGateway.Limits, metrics: PrometheusRegistry, logger: Logger) {
+        self.router = router
+        self.limits = limits
+        self.metrics = metrics
+        self.logger = logger
+    }
 
     /// Throwing ends the connection.
     @concurrent
@@ -36,7 +45,7 @@ struct RequestService: Sendable {
         let isApart = connection.beginRequest() || request.headers[.accept]?.contains(EventStream.contentType) == true
         let answer =
             try await isApart
-            ? inOwnTask { [router] in try await router.respond(to: request, exchange) }
+            ? inOwnTask { try await self.router.respond(to: request, exchange) }
             : self.router.respond(to: request, exchange)
         if let takeover = exchange.connection?.takeover {
             // The last messages may arrive together with the end of the connection.
