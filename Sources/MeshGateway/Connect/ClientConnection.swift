@@ -3,6 +3,7 @@ internal import HummingbirdCore
 internal import Logging
 internal import MeshAPI
 internal import MeshCore
+internal import MeshEngine
 internal import NIOCore
 internal import Synchronization
 
@@ -60,9 +61,7 @@ final class ClientConnection: Sendable {
                 while !rest.isEmpty { rest = self.receive(await self.takeToken(of: rest)) }
             }
         }
-        self.outbox.finish()
-        for id in self.open.withLock({ $0.ids }) { self.cancel(id) }
-        self.jobs.continuation.finish()
+        self.endAll()
     }
 
     /// Takes the token in the first line. Returns the other lines, unless the token is refused.
@@ -70,7 +69,8 @@ final class ClientConnection: Sendable {
         let line = message.prefix { $0 != 0x0A }
         guard case .token(let token)? = try? ClientFrame(Array(line)) else { return [] }
         do {
-            let (answer, keepsRequests) = try await self.login.accept(token)
+            // The reader's task would keep the memory of the check for as long as the connection is open.
+            let (answer, keepsRequests) = try await inOwnTask { try await self.login.accept(token) }
             for id in self.open.withLock({ keepsRequests ? [] : $0.ids }) {
                 self.outbox.append(ResponseFrame(id).end("broken"))
                 self.cancel(id)
@@ -269,6 +269,14 @@ final class ClientConnection: Sendable {
         case .mesh, nil: break
         }
         if isLast { self.outbox.finish() }
+    }
+
+    /// Inlined, its temporary values would enlarge the frame of the reader, which every idle connection holds.
+    @inline(never)
+    private func endAll() {
+        self.outbox.finish()
+        for id in self.open.withLock({ $0.ids }) { self.cancel(id) }
+        self.jobs.continuation.finish()
     }
 
     private func abort(_ error: MeshError) {
