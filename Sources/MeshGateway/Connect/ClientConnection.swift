@@ -3,6 +3,7 @@ internal import HummingbirdCore
 internal import Logging
 internal import MeshAPI
 internal import MeshCore
+internal import MeshEngine
 internal import NIOCore
 internal import Synchronization
 
@@ -26,12 +27,10 @@ final class ClientConnection: Sendable {
     /// Each job holds a place of the connection or of the listener, so the stream needs no limit of its own.
     private let jobs = AsyncStream.makeStream(of: Job.self)
 
-    init(_ login: ConnectionLogin, service: RequestService) {
+    init(_ login: ConnectionLogin) {
         self.login = login
-        self.service = service
+        self.service = login.connection.service
     }
-
-    private var opening: RoutedRequest { self.login.request }
 
     func serve(_ socket: WebSocket) async {
         let limits = [
@@ -62,9 +61,7 @@ final class ClientConnection: Sendable {
                 while !rest.isEmpty { rest = self.receive(await self.takeToken(of: rest)) }
             }
         }
-        self.outbox.finish()
-        for id in self.open.withLock({ $0.ids }) { self.cancel(id) }
-        self.jobs.continuation.finish()
+        self.endAll()
     }
 
     /// Takes the token in the first line. Returns the other lines, unless the token is refused.
@@ -72,7 +69,8 @@ final class ClientConnection: Sendable {
         let line = message.prefix { $0 != 0x0A }
         guard case .token(let token)? = try? ClientFrame(Array(line)) else { return [] }
         do {
-            let (answer, keepsRequests) = try await self.login.accept(token)
+            // The reader's task would keep the memory of the check for as long as the connection is open.
+            let (answer, keepsRequests) = try await inOwnTask { try await self.login.accept(token) }
             for id in self.open.withLock({ keepsRequests ? [] : $0.ids }) {
                 self.outbox.append(ResponseFrame(id).end("broken"))
                 self.cancel(id)
@@ -99,7 +97,7 @@ final class ClientConnection: Sendable {
         }
         let isStranger = self.login.allowance != nil
         let lane = self.service.router.messageLane
-        let credential = lane?.current(self.opening.credential)
+        let credential = lane?.current(self.login.credential)
         let start = ContinuousClock.now
         var batch: [(id: UInt64, submission: Submission)] = []
         defer { self.submit(batch) }
@@ -203,7 +201,7 @@ final class ClientConnection: Sendable {
         let exchange = FrameExchange()
         guard self.take(id, frame, heldBy: .task(exchange)) else { return }
         // A later frame may bring another credential.
-        let (authority, headers) = (self.opening.authority, self.opening.headers)
+        let (authority, headers) = (self.login.authority, self.login.headers)
         self.respond(as: id, in: exchange, holding: permit) {
             var head = HTTPRequest(
                 method: frame.method, scheme: "http", authority: authority, path: frame.target,
@@ -239,9 +237,8 @@ final class ClientConnection: Sendable {
 
     /// Leaves the body to a listener, if the route has offered one. The request's task can then end.
     private func handOver(_ response: Response, as id: UInt64, in exchange: FrameExchange) -> Bool {
-        guard exchange.takeover != nil, response.body.contentLength == nil,
-            let loop = self.opening.connection?.channel.eventLoop
-        else { return false }
+        guard exchange.takeover != nil, response.body.contentLength == nil else { return false }
+        let loop = self.login.connection.channel.eventLoop
         var head = ResponseFrame(id)
         head.add(status: response.status, headers: response.headers)
         self.outbox.append(head.end("more"))
@@ -272,6 +269,14 @@ final class ClientConnection: Sendable {
         case .mesh, nil: break
         }
         if isLast { self.outbox.finish() }
+    }
+
+    /// Inlined, its temporary values would enlarge the frame of the reader, which every idle connection holds.
+    @inline(never)
+    private func endAll() {
+        self.outbox.finish()
+        for id in self.open.withLock({ $0.ids }) { self.cancel(id) }
+        self.jobs.continuation.finish()
     }
 
     private func abort(_ error: MeshError) {
