@@ -43,7 +43,7 @@ struct ActorTakeoverTests {
         func flagged(after history: [ActorContract]) throws -> [String?] {
             let spec = try storedSpec(after: history)
             #expect(!spec.isUnmigrated(storedBy: nil, hasKeys: false))
-            let versions: [String?] = [nil, "1", "2", "3", "4"]
+            let versions = [nil] + history.map(\.version)
             return versions.filter { spec.isUnmigrated(storedBy: $0, hasKeys: true) }
         }
         let (first, second, fourth) = (try code("1", euros), try code("2", euros), try code("4", euros))
