@@ -23,6 +23,7 @@ S = TypeVar("S")
 A = TypeVar("A", bound=Actor[Any])
 _PASSING = ("unavailable", "overloaded", "deadline_exceeded", "internal")
 """The codes with which a node ends a stream that can be resumed."""
+_PAGE_MIN, _PAGE_MAX = 100, 5000
 _GAPS = {
     "trimmed": "they are no longer kept",
     "new_life": "the actor was destroyed",
@@ -80,17 +81,19 @@ class ActorReads(Client):
         """
         if not (isinstance(cls, type) and issubclass(cls, Actor)):
             raise TypeError(f"mesh.actors takes a subclass of Actor, and values for its path, not {cls!r:.80}")
-        declared, after = cls._actor_class, None
+        declared, after, limit = cls._actor_class, None, None
         pattern = declared.pattern_of(params)
         await self._ready()
         while True:
-            page = await self._transport.get("/v1/states", pattern=pattern, after=after)
+            page = await self._transport.get("/v1/states", pattern=pattern, after=after, limit=limit)
             for entry in page["actors"]:
                 known = {"code_version": None, "versions": page.get("versions"), **entry}
                 state = await observed_state(declared, entry["path"], known)
                 yield cast("type[A]", ActorRef(declared, entry["path"])), state
             if (after := page.get("next")) is None:
                 return
+            # Each page costs a scan of every partition. A page of large states ends early, and wastes a high limit.
+            limit = min(max(2 * len(page["actors"]), _PAGE_MIN), _PAGE_MAX)
 
     async def exists(self, actor: type[Actor[Any]] | str) -> bool:
         """Whether an actor has a state, rows or timers: `await mesh.exists(Account.at("ann"))`. It starts no turn."""

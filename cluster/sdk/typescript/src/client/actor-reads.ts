@@ -47,6 +47,7 @@ interface StateEntry {
   unmigrated?: boolean;
 }
 
+const [PAGE_MIN, PAGE_MAX] = [100, 5000];
 const GAPS = {
   trimmed: "they are no longer kept",
   new_life: "the actor was destroyed",
@@ -111,13 +112,16 @@ export async function* actors(transport: Transport, type: unknown, ids: Record<s
   const pattern = type.pattern.narrow(ids);
   type Page = { actors: StateEntry[]; next?: string | null; versions?: string[] };
   let after: string | undefined;
+  let limit: string | undefined;
   do {
     const deadline = new Deadline(`the list of ${pattern}`, options);
-    const page: Page = await transport.json({ path: withQuery("/v1/states", { pattern, after }) }, deadline);
+    const page: Page = await transport.json({ path: withQuery("/v1/states", { pattern, after, limit }) }, deadline);
     for (const { path, state, code_version: storedBy = null, unmigrated } of page.actors) {
       const parsed = await type.address(path).parseState(state, storedBy, page.versions, unmigrated);
       yield { path, params: type.pattern.params(path), state: parsed };
     }
     after = page.next ?? undefined;
+    // Each page costs a scan of every partition. A page of large states ends early, and wastes a high limit.
+    limit = String(Math.min(Math.max(2 * page.actors.length, PAGE_MIN), PAGE_MAX));
   } while (after);
 }
