@@ -19,6 +19,7 @@ from pydantic import AfterValidator, AliasChoices, BaseModel, Field, SecretStr
 
 from meshnode import Actor, Mesh, MeshError, Table, method
 from meshnode._network._connection import Connection
+from meshnode._values import _json
 from meshnode._worker._worker import Worker
 from meshnode.testing import FakeNode
 from turn_support import Frame, Turns, Wallet
@@ -90,6 +91,10 @@ class Script:
         (dict[int, tuple[bytes, set[int]]], {1: (b"a", {2})}),
         (deque[int], deque([1], maxlen=3)),
         (int | None, None),
+        (str, "é"),
+        (int, 1 << 70),
+        (bool, False),
+        (list[tuple[int, datetime]], [(1, MOMENT)]),
         (Any, {"big": 1 << 70}),
     ],
 )
@@ -109,6 +114,7 @@ async def test_a_value_reads_back_as_it_was_put(kind: Any, value: Any) -> None:
         (SecretStr, SecretStr("a"), "secret"),
         (Any, MOMENT, "would come back as a str"),
         (int, "many", "valid integer"),
+        (str, "\ud800", "cannot be serialised"),
         (Annotated[int, AfterValidator(lambda n: n + 1)], 1, "change it again"),
     ],
 )
@@ -116,6 +122,22 @@ async def test_a_value_that_would_not_read_back_is_refused(kind: Any, value: Any
     answer = await Script(kind).put(value)
     assert answer.keys() == {"id", "error"}
     assert problem in answer["error"]["message"]
+
+
+@pytest.mark.parametrize(
+    ("row", "problem"),
+    [({"key": 2, "value": 7}, "the row 2 of Notes.rows does not fit"), ({"key": "2", "value": "b"}, "another type")],
+)
+async def test_each_text_of_a_list_is_checked_with_its_key(row: Frame, problem: str) -> None:
+    answer = await Script(str, {"key": 1, "value": "a"}, row).run(lambda rows, _: rows.list())
+    assert problem in answer["error"]["message"]
+
+
+@pytest.mark.parametrize(("value", "problem"), [(float("nan"), "/1/1: nan"), (SecretStr("a"), "/1/1: a SecretStr")])
+def test_a_loss_in_returned_rows_is_refused(value: Any, problem: str) -> None:
+    assert _json.encode_and_decode([(1, "a")], None, "it") == (b'[[1,"a"]]', [[1, "a"]])
+    with pytest.raises(MeshError, match=problem):
+        _json.encode_and_decode([(1, "a"), (2, value)], None, "it")
 
 
 async def test_a_value_is_stored_as_its_validator_leaves_it() -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import typing
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from ._calls import naming_actor
@@ -32,6 +32,12 @@ class KeyType:
 
     def parts(self, key: Any, what: str, *, may_be_partial: bool = False) -> Parts:
         """A partial key has only the leading parts of a tuple."""
+        parts = (key,) if [type(key)] == self._kinds else self._converted(key, what, may_be_partial)
+        with naming_actor():
+            check_row_key(parts, what)
+        return parts
+
+    def _converted(self, key: Any, what: str, may_be_partial: bool) -> Parts:
         given = key if isinstance(key, tuple) and self.is_tuple else (key,)
         fits = len(given) == len(self._kinds) or (may_be_partial and 0 < len(given) < len(self._kinds))
         pairs = list(zip(given, self._kinds, strict=False))
@@ -39,13 +45,15 @@ class KeyType:
             names = ", ".join(each.__name__ for each in self._kinds)
             raise TypeError(f"{what} has the type {f'tuple[{names}]' if self.is_tuple else names}, unlike {key!r:.80}")
         # The member of an enum stands for its value.
-        parts = tuple(str.__str__(part) if kind is str else int(part) for part, kind in pairs)
-        with naming_actor():
-            check_row_key(parts, what)
-        return parts
+        return tuple(str.__str__(part) if kind is str else int(part) for part, kind in pairs)
 
-    def read(self, stored: Any, table: str) -> Any:
-        """A key in JSON as the code gets it. Earlier code may have given the table another type of key."""
+    def read_all(self, stored: Sequence[Any], table: str) -> Sequence[Any]:
+        """Keys in JSON as the code gets them. Earlier code may have given the table another type of key."""
+        if [*set(map(type, stored))] == self._kinds and not self.is_tuple:
+            return stored
+        return [self._read(each, table) for each in stored]
+
+    def _read(self, stored: Any, table: str) -> Any:
         parts = key_parts(stored)
         if list(map(type, parts)) != self._kinds:
             raise ValueError(

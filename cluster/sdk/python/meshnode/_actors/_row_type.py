@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -24,6 +25,8 @@ class RowType:
     """It treats a value as the field `value` of a state."""
 
     def __init__(self, kind: Any, title: str) -> None:
+        self.bare: type | None = kind if kind in (str, int, bool) else None
+        """The class of the values, if they are their own JSON data, cannot change, and have no constraints."""
         self._holder = dataclasses.make_dataclass("Row", [("value", kind)])
         self._model = StateModel(self._holder, title, noun="a row")
         self.what, self.has_code = self._model.what, self._model.has_code
@@ -37,6 +40,9 @@ class RowType:
 
     def store(self, value: Any) -> tuple[Any, Note]:
         """The JSON data and the note of a value. It raises `InvalidOutput` unless a read would give the value back."""
+        if type(value) is self.bare:
+            with contextlib.suppress(ValueError):  # The steps below explain why a text or a number has no JSON.
+                return _json.decode(_json.encode(value)), {}
         model, row = self._model, self._holder(value)
         data, note = self._data(row), note_of(value)
         try:

@@ -103,7 +103,7 @@ class Rows:
             query["before" if query.get("reverse") else "after"] = rows[-1]["key"]
             if "limit" in query:
                 query["limit"] -= len(page["rows"])
-        keys = [self._spec.key.read(row["key"], self._spec.title) for row in rows]
+        keys = self._spec.key.read_all([row["key"] for row in rows], self._spec.title)
         return list(zip(keys, self._values(rows), strict=True))
 
     def changed_row(self) -> str | None:
@@ -130,8 +130,11 @@ class Rows:
         stored = _json.encode([row["value"] for row in rows])
         if (values := kind.load_all(rows, stored)) is None:
             values = [self._load(row, "the stored data") for row in rows]
+        has_newer = not others.isdisjoint(versions.newer)
+        if kind.bare and not has_newer:  # Such a value has no defaults and no unknown keys.
+            return values
         encoded = kind.encode_all(values)
-        if encoded is not None and (encoded != stored or not others.isdisjoint(versions.newer)):
+        if encoded is not None and (encoded != stored or has_newer):
             for row, value, known in zip(rows, values, _json.decode(encoded), strict=True):
                 self._refuse_drawn_default(row, known)
                 self._note_foreign(row, value, known)

@@ -173,7 +173,7 @@ class _Comparison:
             return None if given == read or (given != given and read != read) else _CHANGED
         if kind in (list, dict) and (data := fingerprint(given)) is not None and data == fingerprint(read):
             return None
-        if kind is list and len(given) == len(read):
+        if kind in (list, tuple) and len(given) == len(read):
             return self._of_parts(dict(enumerate(given)), dict(enumerate(read)), is_json)
         if is_record(given):
             return self._of_records(given, read)

@@ -64,6 +64,14 @@ def encode_valid(value: Any, adapter: TypeAdapter[Any] | None, what: str, *, all
     return data
 
 
+def encode_and_decode(value: Any, adapter: TypeAdapter[Any] | None, what: str) -> tuple[bytes, Any]:
+    """Like `encode_valid`, and also returns the JSON data, which the check has decoded anyway."""
+    stored = decode(data := encode_lossy(value, what, InvalidOutput, adapter))
+    if type(value) not in _LOSSLESS:
+        refuse(_loss_in_data(value, stored, adapter, all_fields=False), what, InvalidOutput)
+    return data, stored
+
+
 def encode_lossy(value: Any, what: str, failure: Failure, adapter: TypeAdapter[Any] | None = None) -> bytes:
     """JSON with asterisks for a secret, and null for NaN."""
     try:
@@ -84,17 +92,25 @@ def loss_in(
     value: Any, data: bytes, adapter: TypeAdapter[Any] | None = None, *, all_fields: bool = True
 ) -> Loss | None:
     """The first part of `value` that its JSON has lost."""
-    if value is None or type(value) in (str, int, bool):
-        return None
-    stored = decode(data)
-    if is_equal(value, stored):
+    return None if type(value) in _LOSSLESS else _loss_in_data(value, decode(data), adapter, all_fields=all_fields)
+
+
+def _loss_in_data(value: Any, stored: Any, adapter: TypeAdapter[Any] | None, *, all_fields: bool) -> Loss | None:
+    if _equals_data(value, stored):
         return None
     try:
         dumped = (adapter or _ANY).dump_python(value, by_alias=True, warnings=False)
     except (TypeError, ValueError):  # A set of models has no such form.
         dumped = value
-    loss = None if is_equal(dumped, stored) else find_loss(dumped, stored)
+    loss = None if _equals_data(dumped, stored) else find_loss(dumped, stored)
     return loss or (find_dropped_field(value, stored) if all_fields else None)
+
+
+def _equals_data(value: Any, stored: Any) -> bool:
+    """The tuples of a list, such as the rows of a table, count as the lists that JSON has for them."""
+    if type(value) is list and value and type(value[0]) is tuple:
+        value = [[*each] if type(each) is tuple else each for each in value]
+    return is_equal(value, stored)
 
 
 def refuse(loss: Loss | None, what: str, failure: Failure) -> None:
@@ -200,6 +216,7 @@ def digest(
 
 
 _canonical = json.JSONEncoder(sort_keys=True, separators=(",", ":")).encode
+_LOSSLESS = (str, int, bool, type(None))
 _FORBIDDEN = ("extra_forbidden", "unexpected_keyword_argument")
 _SERIALISABLE = "use JSON data, a dataclass or a pydantic model"
 _ANY: TypeAdapter[Any] = TypeAdapter(Any)

@@ -11,6 +11,7 @@ import copy
 import typing
 import zlib
 from collections import deque
+from collections.abc import Iterable
 from datetime import datetime, time
 from typing import Any, Literal
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
@@ -34,6 +35,8 @@ def note_of(value: Any) -> Note:
     kind: type = type(value)
     if kind in SCALARS or (kind in (list, dict) and fingerprint(value) is not None):
         return {}
+    if kind in (list, tuple):
+        return _notes_in(enumerate(value))
     if isinstance(value, datetime | time):
         if name := zone_name(value):
             return {"zone": name}
@@ -49,11 +52,15 @@ def note_of(value: Any) -> Note:
             return note
     elif isinstance(value, deque) and value.maxlen is not None:
         note["maxlen"] = value.maxlen
+    return note | _notes_in((parts_of(value) or {}).items())
+
+
+def _notes_in(parts: Iterable[tuple[Any, Any]]) -> Note:
     groups: dict[str, list[Any]] = {}
-    for name, part in (parts_of(value) or {}).items():
+    for name, part in parts:
         if type(part) not in SCALARS and (inner := note_of(part)):
             groups.setdefault(repr(inner), [inner, []])[1].append(name)
-    return {**note, "in": list(groups.values())} if groups else note
+    return {"in": list(groups.values())} if groups else {}
 
 
 def with_note(value: Any, note: Note | None) -> Any:

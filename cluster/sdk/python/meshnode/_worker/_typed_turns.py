@@ -106,10 +106,10 @@ class TypedTurns:
             if is_own:
                 return None
             adapter, what = signature.reply_adapter, f"the reply of {signature.title}"
-            data = _json.encode_valid(reply := _json.validate(reply, adapter, what), adapter, what)
+            encoded, data = _json.encode_and_decode(reply := _json.validate(reply, adapter, what), adapter, what)
             if adapter is not None and "reply" in exact:
-                turn.reply, turn.reply_note = reply, check_result(reply, data, adapter, what)
-            return _json.decode(data)
+                turn.reply, turn.reply_note = reply, check_result(reply, encoded, adapter, what)
+            return data
 
         return execute
 
