@@ -26,7 +26,9 @@ export function isPlainObject(value: unknown): value is Record<string, unknown> 
 
 /** Whether it is a list without a class or fields of its own, unlike the rows of a query with their `count`. */
 export const isPlainList = (value: unknown): value is unknown[] =>
-  Array.isArray(value) && value.constructor?.name === "Array" && Object.values(value).length <= value.length;
+  Array.isArray(value) &&
+  (value.constructor === Array || value.constructor?.name === "Array") &&
+  Object.values(value).length <= value.length;
 
 /** Whether every language reads the number's JSON as the same number. From 1e21 on, it is written as a float. */
 export function isExactNumber(value: number): boolean {
@@ -118,6 +120,19 @@ export function exact<T>(value: T, what: string, code: ErrorCode = "invalid_outp
   }
   if (typeof value === "object" && value !== null) for (const item of Object.values(value)) exact(item, what, code);
   return value;
+}
+
+/** A deep copy of JSON data. For small values, `structuredClone` takes several times as long. */
+export function copyJson<T>(value: T): T {
+  if (typeof value !== "object" || value === null) return value;
+  if (Array.isArray(value)) return Array.from(value, copyJson) as T;
+  const copy: Values = {};
+  for (const key of Object.keys(value)) {
+    // An assignment to this key would set the prototype.
+    if (key === "__proto__") return structuredClone(value);
+    copy[key] = copyJson((value as Values)[key]);
+  }
+  return copy as T;
 }
 
 /** The result of `action`, or `otherwise` if it throws. */

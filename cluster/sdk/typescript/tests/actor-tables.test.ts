@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Activation } from "../src/actors/activation.ts";
 import type { ActorDefinition } from "../src/actors/definition.ts";
+import { copyJson } from "../src/values.ts";
+import { Encoded, lineOf } from "../src/worker/frames.ts";
 import { actor, MeshError, method, table } from "../src/worker/index.ts";
 import { serviceOf } from "../src/worker/worker.ts";
 import { until } from "./helpers.ts";
@@ -119,6 +121,33 @@ test("a row gets no default that each read would draw anew", async () => {
   assert.deepEqual((await read("tasks", { year: 1 }, "1")).reply, { id: "old", year: 1, tags: [] });
   const { rows } = await activate().act(({ tables }) => tables.tasks.put(1, {}));
   assert.deepEqual((await read("tasks", rows[0].value)).reply, rows[0].value);
+});
+
+test("a row of a plain number is checked when it is listed and when it is put", async () => {
+  const first = { key: ["a", 1], value: 1, version: "2" };
+  const list = (row: object) =>
+    activate(() => ({ rows: [first, { ...first, ...row }] })).act(({ tables }) => tables.tags.list());
+  assert.deepEqual((await list({ key: ["a", 2], value: 5 })).reply[1], [["a", 2], 5]);
+  assert.match((await list({ value: "5" })).error.message, /does not match its schema/);
+  assert.match((await list({ key: 2 })).error.message, /must have the parts/);
+  assert.equal((await list({ version: "4" })).error.code, "newer_state");
+  const put = (value: number) => activate().act(({ tables }) => tables.tags.put(["a", 1], value));
+  assert.deepEqual((await put(1)).rows, [{ table: "tags", ...first }]);
+  assert.match((await put(0.5)).error.message, /does not match its schema/);
+  assert.match((await put(2 ** 60)).error.message, /beyond 2\^53/);
+});
+
+test("a copy of a row shares nothing with it, and keeps a key named __proto__", () => {
+  const row = JSON.parse('{"list":[{"a":1}],"inner":{"__proto__":{"b":2}}}');
+  const copy = copyJson(row);
+  assert.deepEqual(copy, row);
+  assert.notEqual(copy.list[0], row.list[0]);
+});
+
+test("the line of an answer has its encoded reply and state", () => {
+  const answer = { id: "m", reply: new Encoded('[[1,"a"]]'), rows: undefined };
+  const line = lineOf({ type: "answer", answer, set: new Encoded('{"a":1}'), delete: ["b"] });
+  assert.equal(line, '{"type":"answer","answer":{"id":"m","reply":[[1,"a"]]},"set":{"a":1},"delete":["b"]}');
 });
 
 test("a mistake with a table commits nothing", async () => {

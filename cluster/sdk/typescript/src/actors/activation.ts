@@ -7,7 +7,7 @@ import { isFromSdk, MeshError, type WireError } from "../errors.ts";
 import { encode, isPlainObject } from "../values.ts";
 import { DerivedKeys } from "../worker/derived-keys.ts";
 import { within } from "../worker/execution.ts";
-import type { Fields, Link } from "../worker/frames.ts";
+import { Encoded, type Fields, type Link } from "../worker/frames.ts";
 import { describeError } from "../worker/records.ts";
 import { noteMethod } from "./blocking.ts";
 import type { ActorDefinition } from "./definition.ts";
@@ -241,7 +241,7 @@ export class Activation {
     }
     const schema = this.#definition.outputs.get(name);
     const output = schema ? await schema.write(result, `the reply of ${what}`) : result;
-    const reply = JSON.parse(encode(output, `the reply of ${what}`, "invalid_output"));
+    const reply = new Encoded(encode(output, `the reply of ${what}`, "invalid_output"));
     const answer: Fields = life ? { id, reply, ...(await life.answer()) } : { id, reply };
     if (turn.send.length > 0) answer.send = turn.send;
     if (turn.start.length > 0) answer.start = turn.start;

@@ -1,7 +1,7 @@
 // A stored state as a watcher or a list shows it. Only a turn stores its migration.
 
 import { sdkError } from "../errors.ts";
-import { checkJson, exact, isPlainObject, type Values } from "../values.ts";
+import { checkJson, copyJson, exact, isPlainObject, type Values } from "../values.ts";
 import { missedRename } from "./renames.ts";
 import { RESERVED, type StateSchema } from "./state-schema.ts";
 
@@ -47,7 +47,7 @@ export async function observed(
     });
   }
   for (const [name, field] of Object.entries(fields)) if (state.has(name)) exact(field, what, "invalid_state");
-  const keys = () => structuredClone(fields);
+  const keys = () => copyJson(fields);
   const values = await state.read(keys, what);
   // A new actor is shown with its defaults, since watching often begins before its first message.
   const drawn = names.length > 0 && (await state.drawnIn(values, keys));

@@ -5,6 +5,8 @@ import { checkOptions } from "../worker/options.ts";
 const isPlaceholder = (segment: string) => /^\{\w+\}$/.test(segment);
 const percent = (sign: string) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`;
 const escaped = (text: string) => encodeURIComponent(text).replace(/[!'()*]/g, percent);
+const unescaped = (text: string) =>
+  /^[\w.~-]*$/.test(text) ? text : (new URLSearchParams(`v=${text}`).get("v") ?? "");
 
 /** In a method this is the refusal `invalid_input`, since the id usually comes from a caller and no retry can help. */
 export class InvalidPath extends TypeError {}
@@ -35,10 +37,12 @@ export function canonicalPath(path: string): string {
 export class Pattern {
   readonly #text: string;
   readonly #segments: string[];
+  readonly #places: [name: string, index: number][];
 
   constructor(text: string) {
     canonicalPath(text);
     [this.#text, this.#segments] = [text, text.split("/")];
+    this.#places = this.#segments.flatMap((each, index) => (isPlaceholder(each) ? [[each.slice(1, -1), index]] : []));
     const odd = this.#segments.find((each) => /[{}*]/.test(each) && !isPlaceholder(each));
     if (odd) throw new TypeError(`the path '${text}' has '${odd}'; a placeholder is a whole segment, such as {user}`);
   }
@@ -65,7 +69,7 @@ export class Pattern {
 
   /** The pattern for the paths with these ids, which has `*` for each other placeholder. No id becomes a wildcard. */
   narrow(ids: Readonly<Record<string, string | undefined>>): string {
-    const names = this.#segments.filter(isPlaceholder).map((each) => each.slice(1, -1));
+    const names = this.#places.map(([name]) => name);
     checkOptions(ids, names.join(" "), `the path ${this.#text}`);
     // `fill` refuses an id that is undefined.
     const filled = this.fill(names.map((name) => (Object.hasOwn(ids, name) ? (ids[name] as string) : "-"))).split("/");
@@ -81,9 +85,7 @@ export class Pattern {
 
   /** The values of the placeholders. Bytes that are not UTF-8 become U+FFFD. */
   params(path: string): Record<string, string> {
-    const values = path.split("/").map((each) => new URLSearchParams(`v=${each}`).get("v") ?? "");
-    return Object.fromEntries(
-      this.#segments.flatMap((each, index) => (isPlaceholder(each) ? [[each.slice(1, -1), values[index] ?? ""]] : [])),
-    );
+    const values = path.split("/");
+    return Object.fromEntries(this.#places.map(([name, index]) => [name, unescaped(values[index] ?? "")]));
   }
 }

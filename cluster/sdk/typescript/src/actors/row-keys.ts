@@ -9,6 +9,7 @@ export type RowKey = Part | readonly Part[];
 
 const KEY_BYTES_MAX = 512;
 const PARTS_MAX = 16;
+const encoder = new TextEncoder();
 
 /** In a method this is the refusal `invalid_input`, since the key usually comes from a caller and no retry can help. */
 export class InvalidKey extends TypeError {}
@@ -21,6 +22,7 @@ export function checkKeyType(type: KeyType): void {
 
 /** Why this is no key of the type, if so. With `isPartial`, the leading parts of a tuple will do. */
 export function keyProblem(type: KeyType, key: unknown, isPartial = false): string | undefined {
+  if (type === "integer" && Number.isSafeInteger(key)) return undefined;
   const types = typeof type === "string" ? [type] : type;
   const parts: unknown[] = Array.isArray(key) && (isPartial || types.length > 1) ? key : [key];
   if (isPartial ? parts.length === 0 || parts.length > types.length : parts.length !== types.length) {
@@ -35,7 +37,7 @@ export function keyProblem(type: KeyType, key: unknown, isPartial = false): stri
     } else {
       if (typeof part !== "string") return `needs a string${place}`;
       if (!part.isWellFormed()) return "has half of a surrogate pair; cut text between characters";
-      bytes += new TextEncoder().encode(part).length;
+      bytes += encoder.encode(part).length;
     }
   }
   return bytes > KEY_BYTES_MAX ? `has ${bytes} bytes, and the limit is ${KEY_BYTES_MAX}; use a digest` : undefined;

@@ -156,12 +156,20 @@ export class Rows implements Table {
         const hint = "pass a smaller `limit`, and go on from the last key with `after` or `before`";
         throw sdkError("too_large", `${what} has more than ${LIST_BYTES_MAX >> 20} MiB`, { hint });
       }
-      for (const row of rows) found.push([row.key, this.#handOut(row.key, await this.#value(row))]);
+      for (const row of rows) {
+        found.push([row.key, this.#isBare(row) ? row.value : this.#handOut(row.key, await this.#value(row))]);
+      }
       if (!more) break;
       const limit = range.limit === undefined ? undefined : range.limit - rows.length;
       range = { ...range, [range.reverse ? "before" : "after"]: rows.at(-1)?.key, limit };
     }
     return found;
+  }
+
+  /** Whether `#value` would return the row's value as it is. */
+  #isBare({ key, value, version }: StoredRow): boolean {
+    const table = this.#table;
+    return (version ?? undefined) === this.#host.version && table.isBare(value) && !keyProblem(table.key, key);
   }
 
   async #value({ key, value, version: storedBy }: StoredRow): Promise<unknown> {
@@ -198,10 +206,9 @@ export class Rows implements Table {
   /** A state stores a drawn default with its next turn, but a read does not write a row. */
   async #parse(stored: unknown, what: string): ReturnType<TableDefinition["read"]> {
     const read = await this.#table.read(stored, what);
-    const drawn = await this.#table.drawnIn(read.value, stored);
-    if (!drawn) return read;
+    if (!read.drawn) return read;
     const fix = "give it a constant default, or set it in the table's `migrate`";
-    throw sdkError(CODE, `${what} has no ${drawn}, and each read would draw another one; ${fix}`);
+    throw sdkError(CODE, `${what} has no ${read.drawn}, and each read would draw another one; ${fix}`);
   }
 
   #json(put: Put): Promise<unknown> {

@@ -3,8 +3,8 @@
 import { difference } from "../round-trip/difference.ts";
 import { type Form, formsOf } from "../round-trip/forms.ts";
 import { write } from "../round-trip/write.ts";
-import { attempt, checkJson, exact, isJson, isPlainObject, type Values } from "../values.ts";
-import { conformed } from "../worker/json-schema.ts";
+import { attempt, checkJson, copyJson, exact, isJson, isPlainObject, type Values } from "../values.ts";
+import { conformed, violations } from "../worker/json-schema.ts";
 import { checkOptions } from "../worker/options.ts";
 import { type Given, isStandard, jsonSchemaOf, type Parsed, parse, type Schema, shapeOf } from "../worker/schema.ts";
 import { checkKeyType, type KeyType } from "./row-keys.ts";
@@ -68,6 +68,13 @@ export function table<const K extends KeyType, const S extends Schema>(
   return new TableDefinition(options) as never;
 }
 
+interface ReadValue {
+  value: unknown;
+  origin?: Origin | undefined;
+  /** The path of a default that the stored JSON lacks, and that each read draws anew. */
+  drawn?: string | undefined;
+}
+
 const CODE = "invalid_state";
 const NOTHING_HIDDEN: Origin = { stored: undefined, known: undefined, unknown: {}, parts: new Map() };
 
@@ -96,21 +103,24 @@ export class TableDefinition {
     this.#fields = json.type === "object" ? new StateSchema(value, what) : undefined;
   }
 
+  /** Whether it is a valid text, number or boolean that the schema cannot convert. It is then its own stored form. */
+  isBare(value: unknown): boolean {
+    const type = typeof value;
+    if (type !== "string" && type !== "number" && type !== "boolean") return false;
+    return !isStandard(this.#schema) && violations(this.#schema, value).length === 0;
+  }
+
   /** The value for stored JSON. Keys that the schema hides stay with its objects, so that a `put` keeps them. */
-  async read(stored: unknown, what: string): Promise<{ value: unknown; origin: Origin | undefined }> {
+  async read(stored: unknown, what: string): Promise<ReadValue> {
     const value = await this.#parse(exact(stored, what, CODE), what, true);
+    if (!difference(stored, value)) return { value };
     const origin = originOf(stored, isJson(value) ? value : this.#formOf(value));
     if (origin) {
       this.#hasHiddenKeys = true;
       mark(value, origin);
     }
-    return { value, origin };
-  }
-
-  /** The path of a default that `stored` lacks, and that each read draws anew. `value` is the result of one read. */
-  async drawnIn(value: unknown, stored: unknown): Promise<string | undefined> {
-    if (!isStandard(this.#schema) || !difference(stored, value)) return undefined;
-    return await drawnDefault(value, stored, () => this.#parse(stored, "", true));
+    if (!isStandard(this.#schema)) return { value, origin };
+    return { value, origin, drawn: await drawnDefault(value, stored, () => this.#parse(stored, "", true)) };
   }
 
   /**
@@ -118,6 +128,7 @@ export class TableDefinition {
    * It throws if the value would drop the hidden keys of `kept`.
    */
   async write(value: unknown, original: unknown, what: string, kept = NOTHING_HIDDEN): Promise<unknown> {
+    if (this.isBare(value) && isJson(value)) return value;
     const written = await write(value, this.#forms, (json) => this.#parse(json, what, false), what, CODE);
     if (!this.#hasHiddenKeys) return written.json;
     const whole = restore(written, original, kept, () => true, what);
@@ -137,7 +148,7 @@ export class TableDefinition {
   }
 
   #parse(json: unknown, what: string, isStored: boolean): Promise<unknown> {
-    const copy = () => structuredClone(json) as Values;
+    const copy = () => copyJson(json) as Values;
     if (this.#fields && isPlainObject(json)) return this.#fields.read(copy, what, isStored ? copy : () => ({}));
     const given = isStandard(this.#schema) ? copy() : conformed(this.#schema, copy(), true);
     return parse(this.#schema, given, what, CODE, { mayDrop: "any" });

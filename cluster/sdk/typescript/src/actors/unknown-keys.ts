@@ -26,6 +26,7 @@ const isObject = (value: unknown): value is Values => typeof value === "object" 
 
 /** Compares stored JSON with the JSON of what the schema has made of it. Undefined if the schema hides nothing. */
 export function originOf(stored: unknown, known: unknown): Origin | undefined {
+  if (!isObject(stored)) return undefined;
   const parts: Origin["parts"] = new Map();
   let unknown: Values = {};
   if (Array.isArray(stored) && Array.isArray(known) && stored.length === known.length) {
@@ -35,7 +36,8 @@ export function originOf(stored: unknown, known: unknown): Origin | undefined {
       parts.set(index, item ?? { stored: stored[index], known: known[index], unknown, parts: new Map() });
     }
   } else if (isPlainObject(stored) && isPlainObject(known)) {
-    unknown = Object.fromEntries(Object.entries(stored).filter(([key]) => own(known, key) === undefined));
+    const hidden = Object.keys(stored).filter((key) => own(known, key) === undefined);
+    if (hidden.length > 0) unknown = Object.fromEntries(hidden.map((key) => [key, stored[key]]));
     for (const key of Object.keys(known)) {
       const part = originOf(own(stored, key), known[key]);
       if (part) parts.set(key, part);

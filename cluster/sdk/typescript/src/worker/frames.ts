@@ -86,7 +86,7 @@ export interface RunFrame extends Frame {
   grant?: { seed: string; ask: string[]; open_max: number; spans?: boolean; record_input?: boolean };
 }
 
-/** JSON text as the `set` of a frame. A large state is then encoded only once. */
+/** JSON text as the `set` of a frame, or the `reply` of its answer. A large value is then encoded only once. */
 export class Encoded {
   readonly text: string;
 
@@ -100,8 +100,20 @@ export class Encoded {
 }
 
 export function lineOf(frame: Fields): string {
-  if (!(frame.set instanceof Encoded)) return JSON.stringify(frame);
-  return `${JSON.stringify({ ...frame, set: undefined }).slice(0, -1)},"set":${frame.set.text}}`;
+  const { set, answer } = frame as { set?: unknown; answer?: Fields };
+  return set instanceof Encoded || answer?.reply instanceof Encoded ? joined(frame) : JSON.stringify(frame);
+}
+
+/** The JSON of a frame or of its answer, whose names need no escapes. */
+function joined(fields: Fields): string {
+  let members = "";
+  for (const name of Object.keys(fields)) {
+    const value = fields[name];
+    if (value === undefined) continue;
+    if (value instanceof Encoded) members += `,"${name}":${value.text}`;
+    else members += `,"${name}":${name === "answer" ? joined(value as Fields) : JSON.stringify(value)}`;
+  }
+  return `{${members.slice(1)}}`;
 }
 
 /** An execution's way to its node. */
