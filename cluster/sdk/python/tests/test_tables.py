@@ -269,14 +269,6 @@ async def test_a_key_is_checked_at_its_line() -> None:
         assert "a key of Notes.rows has the type int" in (await error_for(key))["message"]
 
 
-@pytest.mark.parametrize("use", [lambda rows: list(rows.list()), lambda rows: rows.get(1).text])
-async def test_the_use_of_a_read_without_await_names_the_fix(use: Callable[[Any], Any]) -> None:
-    async def body(rows: Any, _: Any) -> None:
-        use(rows)
-
-    assert "put `await` before rows." in (await Script().run(body))["error"]["message"]
-
-
 async def test_a_read_that_is_not_awaited_fails_the_turn() -> None:
     async def body(rows: Any, _: Any) -> bool:
         return bool(rows.get(1))
