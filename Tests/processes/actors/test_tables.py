@@ -52,7 +52,7 @@ class Tables(MeshCase):
         cls.addClassCleanup(cls.mesh.close)
         cls.alpha, cls.beta = cls.mesh.create("alpha"), cls.mesh.join("beta")
         cls.mesh.wait_settled()
-        start_worker(cls.mesh, [cls.beta], Path(__file__).with_name("table_actors.py"))
+        start_worker(cls.mesh, [cls.beta], Path(__file__).with_name("book_actors.py"))
 
     def setUp(self):
         """Replaces MeshCase's mesh for each test."""
