@@ -58,6 +58,15 @@ struct ActorTakeoverTests {
         }
     }
 
+    @Test("a table's migration bars a rollback, and leaves the states migrated")
+    func rowMigration() throws {
+        let json = #"{"version": "2", "methods": [], "migrates": false, "migrates_rows": true}"#
+        let history = [try code("1", euros), try JSON.decode(ActorContract.self, from: json.utf8)]
+        let (rules, spec) = (try takeover(after: history), try storedSpec(after: history))
+        #expect(rules.obstacle(to: "1") != nil)
+        #expect(!spec.isUnmigrated(storedBy: "1", hasKeys: true))
+    }
+
     @Test("older code may use the states of a version that adds a field, but not of one that renames it")
     func alias() throws {
         let first = try code("1", euros)

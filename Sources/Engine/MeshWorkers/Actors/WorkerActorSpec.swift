@@ -105,7 +105,8 @@ public struct ActorVersions: Codable, Hashable, Sendable {
             }
         }
         let known = self.compatible ?? []
-        let hasNeverMigrated = !migrates && !renames && (known.contains(version) || isUnseen)
+        let converts = migrates || contract.migratesRows == true || renames
+        let hasNeverMigrated = !converts && (known.contains(version) || isUnseen)
         let isCompatible = hasNeverMigrated || contract.isRollbackSafe == true
         guard isCompatible != known.contains(version) else { return }
         let others = known.filter { $0 != version && self.seen.contains($0) }

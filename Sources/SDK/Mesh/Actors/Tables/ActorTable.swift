@@ -24,6 +24,9 @@ public struct ActorTable<Key: TableKey, Value: Codable & Sendable>: AnyActorTabl
     ///   - migrate: runs whenever a row of an older version is read. The stored row stays as it is.
     public init(_ name: String, migrate: Migration? = nil) { (self.name, self.migrate) = (name, migrate) }
 
+    /// Whether it converts the rows of older versions.
+    public var migrates: Bool { self.migrate != nil }
+
     /// The type of its keys.
     public var keyType: any TableKey.Type { Key.self }
     /// The type of its values.
@@ -38,6 +41,8 @@ public protocol AnyActorTable: Sendable {
     var keyType: any TableKey.Type { get }
     /// The type of its values.
     var valueType: any Decodable.Type { get }
+    /// Whether it converts the rows of older versions.
+    var migrates: Bool { get }
 }
 
 extension AnyActorTable {

@@ -62,7 +62,8 @@ class TypedTurns:
             methods = [each.contract(is_short=True) for each in signatures]
         description = inspect.cleandoc(cls.__doc__) if cls.__doc__ else None
         self.contract = given(description=description, methods=methods, state_schema=self._model.schema)
-        self.contract |= given(migrates=self._has_migrate, tables=tables or None)
+        migrates_rows = any(each.migrate for each in self.tables.values())
+        self.contract |= given(migrates=self._has_migrate, migrates_rows=migrates_rows or None, tables=tables or None)
         declared.pattern, declared.version = path, version
 
     def call_in(self, envelope: Mapping[str, Any], body: Any) -> Mapping[str, Any] | None:
