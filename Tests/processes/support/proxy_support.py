@@ -56,7 +56,8 @@ class ProxyCase(SandboxCase, AccessCase):
 
     def repository(self, files=None):
         """Returns its name and its URL."""
-        name = f"team/shop{next(NUMBERS)}.git"
+        # Letters beside several digits must not pass for a credential.
+        name = f"team/shop{2000 + next(NUMBERS)}.git"
         return name, self.git.create(name, files or {"README": "hello\n"})
 
     def store_token(self, *hosts):

@@ -86,6 +86,11 @@ package enum Credentials {
             && !parts.contains { ["client", "session"].contains($0) || self.isName(String($0)) }
     }
 
+    /// The name of a git repository, such as `survey2024.git`. The long id of an unlisted one is what opens it.
+    private static func isRepository(_ segment: Substring) -> Bool {
+        segment.hasSuffix(".git") && segment.utf8.split { !$0.isAlphanumeric }.allSatisfy { $0.count < 20 }
+    }
+
     /// False for what would damage ordinary text if it were replaced: `postgres`, `not-needed`.
     package static func isDistinctive(_ secret: String) -> Bool {
         guard self.bytesMin..<12 ~= secret.utf8.count else { return secret.utf8.count >= 12 }
@@ -117,7 +122,8 @@ package enum Credentials {
         var candidates = [url.user].compactMap(\.self)
         for path in [url.path, url.percentEncodedPath] {
             let segments = path.split(separator: "/")
-            candidates += zip([""] + segments, segments).filter { !self.collections.contains($0.0) }.map { String($1) }
+            candidates += zip([""] + segments, segments)
+                .filter { !self.collections.contains($0) && !self.isRepository($1) }.map { String($1) }
         }
         for item in (url.queryItems ?? []) + (url.percentEncodedQueryItems ?? []) {
             let value = item.value ?? item.name
