@@ -1,6 +1,7 @@
 package import MeshAPI
 package import MeshCore
 package import MeshMailboxes
+internal import Synchronization
 
 extension Runtime: ActorData {
     private static let leaderTimeout = Duration.seconds(15)
@@ -123,8 +124,14 @@ extension Runtime: ActorData {
                 places[self.placement.partition(of: path), default: []].append(index)
             } catch { result.refused.append(ImportResult.Refused(index: index, reason: error.description)) }
         }
+        let asked = Mutex<Set<Partition>>([])
         let answers = try await self.atLeaders(of: Array(places.keys)) { [places] node, led in
-            try await self.send(pieces, at: led.flatMap { places[$0] ?? [] }[...], to: node)
+            let repeated = asked.withLock { asked in led.filter { !asked.insert($0).inserted } }
+            var answer = try await self.send(pieces, at: led.flatMap { places[$0] ?? [] }[...], to: node)
+            // A leader that gave no answer may have stored these, so they count as imported.
+            let uncertain = Set(repeated.flatMap { places[$0] ?? [] })
+            answer.present.removeAll(where: uncertain.contains)
+            return answer
         }
         result.present = answers.flatMap(\.present).sorted()
         result.refused = (result.refused + answers.flatMap(\.refused)).sorted { $0.index < $1.index }
