@@ -42,6 +42,8 @@ PARTS = {
         "--repeat 1 --seconds 0.2 --sweep 100",
         programs=("pg_config",),
     ),
+    "tables": Part("the tables of actors, beside PostgreSQL", "tables", "--quick", programs=("pg_config",)),
+    "listeners": Part("connections that listen to actors, beside aiohttp", "listeners", "--quick"),
     "failover": Part(
         "the pause of actors after a fault", "failover --trials 6", "--trials 1 --kinds kill", needs_root=True
     ),
