@@ -74,7 +74,8 @@ function activate(
 }
 
 test("the contract declares tables, the user, kept events and methods for browsers", () => {
-  const [{ tables, user, kept_events, migrates, migrates_rows, methods }] = serviceOf([room], {}).hello.actors as Untyped;
+  const [{ tables, user, kept_events, migrates, migrates_rows, methods }] = serviceOf([room], {}).hello
+    .actors as Untyped;
   assert.deepEqual(tables[1], { name: "tags", key: ["string", "integer"], schema: { type: "integer" } });
   assert.deepEqual([user, kept_events, migrates, migrates_rows], ["{tenant}/{name}", 5, false, true]);
   assert.deepEqual([methods[0].browser, methods[1].browser], [true, undefined]);
