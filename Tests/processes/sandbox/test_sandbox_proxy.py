@@ -56,6 +56,12 @@ class Clients(ProxyCase):
         self.assertIn("gzip", [each.headers["Content-Encoding"] for each in self.git.requests])
         self.assertEqual({each.headers["Authorization"] for each in self.git.requests}, {f"Bearer {TOKEN}"})
 
+    def test_names_in_a_rules_path_are_no_secrets_but_a_long_id_is(self):
+        site, path, id = self.site(), "/acme2024corp/survey2024-data", "9fQ2x71LmZ04pRw8Kd3Vb6Yn"
+        rules = {"url": site.url + path}, {"url": f"{site.url}/hooks/{id}"}
+        said = self.sh(f"curl -sS {site.url}{path}/a; echo; echo {path} {id}", *rules)
+        self.assertEqual((said, site.seen), (f"ok\n{path} [redacted]", [f"GET {path}/a"]))
+
     def test_pip_installs_from_the_admins_mirror(self):
         index = self.site(python_index()).url + "/simple"
         code = "cd /tmp; python3 -m pip install -q --target . answer && python3 -m answer"

@@ -86,9 +86,9 @@ package enum Credentials {
             && !parts.contains { ["client", "session"].contains($0) || self.isName(String($0)) }
     }
 
-    /// The name of a git repository, such as `survey2024.git`. The long id of an unlisted one is what opens it.
-    private static func isRepository(_ segment: Substring) -> Bool {
-        segment.hasSuffix(".git") && segment.utf8.split { !$0.isAlphanumeric }.allSatisfy { $0.count < 20 }
+    /// Whether a person may have chosen it, as `survey2024`. The long id of an unlisted repository is what opens it.
+    private static func mayBeName(_ segment: Substring) -> Bool {
+        segment.utf8.split { !$0.isAlphanumeric }.allSatisfy { $0.count < 20 }
     }
 
     /// False for what would damage ordinary text if it were replaced: `postgres`, `not-needed`.
@@ -116,14 +116,17 @@ package enum Credentials {
     }
 
     /// In the user info, the path and the query, as written and decoded. Empty if the text is no URL.
-    package static func found(inURL text: String) -> [String] {
+    ///
+    /// - Parameter hasNames: its path has names, as that of a git repository does.
+    package static func found(inURL text: String, hasNames: Bool = false) -> [String] {
         guard text.contains("://"), let url = URLComponents(string: text) else { return [] }
         var found = [url.password, url.percentEncodedPassword].compactMap(\.self)
         var candidates = [url.user].compactMap(\.self)
+        let hasNames = hasNames || url.path.split(separator: "/").contains { $0.hasSuffix(".git") }
         for path in [url.path, url.percentEncodedPath] {
             let segments = path.split(separator: "/")
             candidates += zip([""] + segments, segments)
-                .filter { !self.collections.contains($0) && !self.isRepository($1) }.map { String($1) }
+                .filter { !self.collections.contains($0) && !(hasNames && self.mayBeName($1)) }.map { String($1) }
         }
         for item in (url.queryItems ?? []) + (url.percentEncodedQueryItems ?? []) {
             let value = item.value ?? item.name

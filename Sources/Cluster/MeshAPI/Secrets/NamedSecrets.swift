@@ -50,12 +50,22 @@ package struct NamedSecrets: Sendable {
                 }
             } else if ["command", "args"].contains(field), let arguments = value.array?.map(\.text) {
                 for (previous, argument) in zip([""] + arguments, arguments) { self.add(argument, after: previous) }
+            } else if field == "network", let rules = value.array {
+                for rule in rules { self.add(networkRule: rule) }
             } else if let text = value.string {
                 self.add(text, field: field)
             } else {
                 self.add(value)
             }
         }
+    }
+
+    /// A model's code must spell out the rule's path, which it cannot do if a name in it is redacted.
+    private mutating func add(networkRule rule: JSONValue) {
+        guard var members = rule.object, let url = members["url"]?.string else { return self.add(rule) }
+        self.values.formUnion(Credentials.found(inURL: url, hasNames: true))
+        members["url"] = nil
+        self.add(JSONValue.object(members))
     }
 
     private mutating func add(_ text: String, field: String) {
