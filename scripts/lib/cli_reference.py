@@ -15,8 +15,18 @@ HEAD = """\
 <!-- Generated from the program's help by scripts/references. -->
 
 The `meshnode` program is both the daemon and its client. `meshnode help COMMAND` prints the same facts.
-[Conventions](cli-conventions.md) covers exit codes, values, the choice of a node, `dev` and the daemon's settings."""
+[Conventions](cli-conventions.md) covers exit codes, values, the choice of a node, `dev` and the daemon's settings.
+
+Every command takes the [node flags](#node-flags) and the [output flag](#output-flag), unless its section says
+otherwise."""
 NODE_FLAGS = ("--node", "--data-dir", "--token-file", "--ca-file")
+USUAL_FLAGS = ("Node flags", "Output flag")
+DATA_ALIAS = "The same as --data-dir."
+DATA_NOTE = "`--data` is the same as `--data-dir`, except where it is the body of a message."
+# The help of a positional argument that says no more than the line of usage does.
+OBVIOUS = re.compile(
+    r"(Its name|The (name|id) of (the|an?) \w+|The \w+'s (name|paths?)|The actors' paths|The key|bash, zsh or fish)\."
+)
 
 
 def output(*command: str | Path) -> str:
@@ -25,7 +35,7 @@ def output(*command: str | Path) -> str:
 
 def prose(text: str) -> str:
     """Help text as Markdown: quoted commands and flags become code, and nothing else is markup."""
-    code = r"(?<!\w)'([^'\n]+)'(?!\w)|(?<![\w-])(--?[a-z][a-z-]*(?: json)?|MESHNODE_\w+)"
+    code = r"(?<!\w)['`]([^'`\n]+)['`](?!\w)|(?<![\w-])(--?[a-z][a-z-]*(?: json)?|MESHNODE_\w+)"
     parts = re.split(code, text)
     return "".join(
         f"`{part}`" if index % 3 else re.sub(r"([*<>\[\]~`$\\])", r"\\\1", part)
@@ -46,13 +56,21 @@ def meaning(argument: Json) -> str:
     return " ".join(filter(None, [prose(argument.get("abstract", "")), prose(argument.get("discussion", "")), default]))
 
 
-def table(heading: str, rows: list[tuple[str, str]]) -> str:
+def table(rows: list[tuple[str, str]]) -> str:
     lines = ["| " + " | ".join(cell.replace("|", r"\|").replace("\n", " ") for cell in row) + " |" for row in rows]
-    return "\n".join([f"| {heading} | meaning |", "|---|---|", *lines])
+    return "\n".join(["| argument | meaning |", "|---|---|", *lines])
 
 
 def argument_table(arguments: list[Json]) -> str:
-    return table("argument", [(f"`{label(each)}`", meaning(each)) for each in arguments])
+    """A flag and its negation have the same help, so they share a row. A single row needs no table."""
+    labels = [label(each) for each in arguments]
+    rows = []
+    for name, each in zip(labels, arguments, strict=True):
+        if (negation := name.replace("--", "--no-", 1)) != name and negation in labels:
+            rows.append((f"`{name}`, `{negation}`", meaning(each)))
+        elif not (name.startswith("--no-") and name.replace("--no-", "--", 1) in labels):
+            rows.append((f"`{name}`", meaning(each)))
+    return ": ".join(rows[0]) if len(rows) == 1 else table(rows)
 
 
 def link(text: str, heading: str) -> str:
@@ -81,9 +99,37 @@ def usage(command: Json, path: str) -> str:
     return " ".join(words)
 
 
-def sections(command: Json, path: str, shared: dict[str, list[Json]]) -> Iterator[str]:
+def enumeration(words: list[str]) -> str:
+    return " and ".join(filter(None, [", ".join(words[:-1]), words[-1]]))
+
+
+def arguments_text(
+    command: Json, shared: dict[str, list[Json]], earlier: dict[str, list[Json]], path: str
+) -> list[str]:
+    """Describes the arguments that are new, and links to the others. It adds its table to `earlier`."""
+    own = [each for each in arguments_of(command) if each.get("abstract") != DATA_ALIAS]
+    taken = [name for name, flags in shared.items() if all(flag in own for flag in flags)]
+    own = [each for each in own if not any(each in shared[name] for name in taken)]
+    own = [each for each in own if each["kind"] != "positional" or not OBVIOUS.fullmatch(each.get("abstract", ""))]
+    links = [f"the {link(name.lower(), name)}" for name in taken if name not in USUAL_FLAGS]
+    repeats = {other: [each for each in own if each in listed] for other, listed in earlier.items()}
+    other = max(repeats, key=lambda name: len(repeats[name]), default="")
+    # A single row is quicker to read than to look up.
+    if len(repeats.get(other, [])) > 1:
+        names = [f"`{label(each)}`" for each in repeats[other]]
+        title = other.removeprefix("meshnode ")
+        links.append(f"{enumeration(names)} as in {link(f'`{title}`', other)}")
+        own = [each for each in own if each not in repeats[other]]
+    earlier[path] = own
+    sentences = [f"It {'also takes' if own else 'takes'} {', and '.join(links)}."] if links else []
+    if lacking := [name.lower() for name in USUAL_FLAGS if name not in taken]:
+        sentences.append(f"It has no {' and no '.join(lacking)}.")
+    return [argument_table(own) if own else "", " ".join(sentences)]
+
+
+def sections(command: Json, path: str, shared: dict[str, list[Json]], earlier: dict[str, list[Json]]) -> Iterator[str]:
     yield f"{'#' * min(4, 2 + path.count(' '))} {path}"
-    facts = [] if children(command) else [f"`{usage(command, path)}`:"]
+    facts = [] if children(command) or usage(command, path) == path else [f"`{usage(command, path)}`:"]
     facts.append(prose(command.get("abstract", "")))
     if default := command.get("defaultSubcommand"):
         facts.append(f"The default is `{default}`.")
@@ -92,17 +138,10 @@ def sections(command: Json, path: str, shared: dict[str, list[Json]]) -> Iterato
     for paragraph in filter(None, command.get("discussion", "").split("\n\n")):
         # Line breaks within a paragraph are those of an example.
         yield f"```text\n{paragraph}\n```" if "\n" in paragraph else prose(paragraph)
-    own, links = arguments_of(command), []
-    for name, flags in shared.items():
-        if all(flag in own for flag in flags):
-            own = [each for each in own if each not in flags and each.get("abstract") != "The same as --data-dir."]
-            links.append(link(name.lower(), name))
-    if own:
-        yield argument_table(own)
-    if links:
-        yield f"{'Also' if own else 'Takes'}: {', '.join(links)}."
+    if not children(command):
+        yield from arguments_text(command, shared, earlier, path)
     for child in children(command):
-        yield from sections(child, f"{path} {child['commandName']}", shared)
+        yield from sections(child, f"{path} {child['commandName']}", shared, earlier)
 
 
 def shared_flags(commands: dict[str, Json]) -> dict[str, list[Json]]:
@@ -126,15 +165,17 @@ def page(program: Path) -> str:
     if ungrouped := commands.keys() - {name for names in groups.values() for name in names}:
         raise SystemExit(f"references: put {', '.join(sorted(ungrouped))} into a group of Meshnode.swift")
     shared = shared_flags(commands)
-    parts = [HEAD]
-    for title, names in groups.items():
-        rows = [(link(f"`{name}`", f"meshnode {name}"), prose(commands[name]["abstract"])) for name in names]
-        parts.append(table(f"{title.lower()} commands", rows))
+    index = [
+        f"- **{title}:** " + ", ".join(link(f"`{name}`", f"meshnode {name}") for name in names)
+        for title, names in groups.items()
+    ]
+    parts = [HEAD, "\n".join(index)]
+    earlier: dict[str, list[Json]] = {}
     for title, names in groups.items():
         parts.append(f"## {title} commands")
         for name in names:
-            parts += sections(commands[name], f"meshnode {name}", shared)
+            parts += sections(commands[name], f"meshnode {name}", shared, earlier)
     parts.append("## Shared flags")
     for title, flags in shared.items():
-        parts += [f"### {title}", argument_table(flags)]
-    return "\n\n".join(parts) + "\n"
+        parts += [f"### {title}", argument_table(flags), DATA_NOTE if title == "Node flags" else ""]
+    return "\n\n".join(filter(None, parts)) + "\n"

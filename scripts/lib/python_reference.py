@@ -9,7 +9,7 @@ import functools
 import inspect
 import re
 import textwrap
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
@@ -35,6 +35,39 @@ CREATED_BY_USERS = {
     "MeshSaver",
     "MeshDurability",
 }
+# Users also set the fields of these classes. The defaults of other classes' fields matter only to the SDK.
+FILLED_BY_USERS = {"AgentSpec", "Budget", "InputFile", "MeshError", "RestartBudget", "Retry"}
+# These classes repeat the members of another, so the page only names those members.
+MIRRORS = {
+    "Base": "Workspace",
+    "BlockingContext": "Context",
+    "BlockingSteps": "Steps",
+    "BlockingTable": "Table",
+    "CatalogEntry": "AgentContract",
+    "Steps": "Context",
+    "SyncClient": "AgentMesh",
+    "SyncRun": "Run",
+}
+# Members that only the SDK or a framework calls. None stands for all the members of a class.
+CALLED_BY_OTHERS: dict[str, tuple[str, set[str] | None]] = {
+    "FakeNode": ("the SDK", {"contracts", "passes", "peers", "work"}),
+    "Handler": ("the SDK", None),
+    "KVCondition": ("the SDK", None),
+    "KVSource": ("the SDK", None),
+    "MeshDurability": ("pydantic-ai", None),
+    "MeshSaver": (
+        "LangGraph",
+        {"aget_tuple", "alist", "aput", "aput_writes", "get_next_version", "get_tuple", "list", "put", "put_writes"},
+    ),
+    "SubjectCondition": ("the SDK", None),
+    "SubjectSource": ("the SDK", None),
+}
+# The methods of `AgentMesh` that start a run share these parameters.
+RUN_OPTIONS = (
+    "session: str | None = None, context: dict[str, Any] | None = None, budget: Budget | None = None, "
+    "files: Files = (), labels: Mapping[str, str] | None = None, priority: int | None = None, "
+    "user: str | None = None, on_busy: OnBusy | None = None, base: str | None = None"
+)
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 
 
@@ -94,7 +127,8 @@ def prose(text: str | None, indent: str = "") -> str:
     """A docstring as Markdown. Its examples are fragments, so they are not marked as Python, which the tests run."""
     summary, _, rest = (text or "").partition("\n\n")
     parts = [summary]
-    rest = textwrap.indent(rest, "    ") if is_code(rest) else rest
+    paragraphs = [rest] if is_code(rest) else rest.split("\n\n")
+    rest = "\n\n".join(textwrap.indent(each, "    ") if is_code(each) else each for each in paragraphs)
     for block in re.split(r"(?m)((?:^    .*\n?|^\n(?=    ))+)", rest):
         if block.lstrip("\n").startswith("    "):
             parts.append("```\n" + textwrap.dedent(block).strip("\n") + "\n```")
@@ -166,6 +200,41 @@ def default(node: ast.AnnAssign) -> str:
     return f" = {ast.unparse(node.value)}" if node.value and not isinstance(node.value, ast.Call) else ""
 
 
+def code_list(names: Iterable[str]) -> str:
+    return ", ".join(f"`{name}`" for name in names)
+
+
+def member_list(name: str, found: dict[str, tuple[str, str]], extended: set[str]) -> Iterator[str]:
+    """The members of a class. Those that need no description of their own are only named."""
+    notes = []
+    if original := MIRRORS.get(name):
+        theirs = members(exports("meshnode")[original], extended)
+        is_blocking = name.startswith(("Blocking", "Sync"))
+        same = [
+            key for key in found if key in theirs and (not found[key][1] if is_blocking else found[key] == theirs[key])
+        ]
+        found = {key: each for key, each in found.items() if key not in same}
+        notes.append(f"As in [`{original}`](#{original.lower()}): {code_list(same)}.")
+        if any(key in same for key in ("start", "retry")) and is_blocking:
+            notes.append("A `SyncRun` takes the place of a `Run`.")
+        if "stream" in same and is_blocking:
+            notes.append("An iterator takes the place of an asynchronous generator.")
+    if name in CALLED_BY_OTHERS:
+        caller, chosen = CALLED_BY_OTHERS[name]
+        named = [key for key in found if chosen is None or key in chosen]
+        found = {key: each for key, each in found.items() if key not in named}
+        notes.append(f"For use by {caller}: {code_list(named)}.")
+    if name not in FILLED_BY_USERS:
+        found = {key: (re.sub(r"^(\w+: .*) = .*", r"\1", text), doc) for key, (text, doc) in found.items()}
+    if any(RUN_OPTIONS in text for text, _ in found.values()):
+        yield f"In the signatures below, `RUN_OPTIONS` stands for `{RUN_OPTIONS}`."
+    yield "\n".join(
+        f"- `{text.replace(RUN_OPTIONS, 'RUN_OPTIONS')}`" + (f"\\\n  {prose(doc, '  ')}" if doc else "")
+        for text, doc in found.values()
+    )
+    yield " ".join(notes)
+
+
 def describe(name: str, definition: Definition, extended: set[str]) -> Iterator[str]:
     node = definition.node
     if isinstance(node, Function):
@@ -178,7 +247,7 @@ def describe(name: str, definition: Definition, extended: set[str]) -> Iterator[
         if creation and name in CREATED_BY_USERS:
             yield f"`{creation.replace('__init__', name, 1)}`"
         yield " ".join([prose(ast.get_docstring(node)), *facts]).replace("``` ", "```\n\n")
-        yield "\n".join(f"- `{text}`" + (f"\\\n  {prose(doc, '  ')}" if doc else "") for text, doc in found.values())
+        yield from member_list(name, found, extended)
     elif isinstance(node, ast.Assign | ast.AnnAssign) and node.value:
         yield f"`{ast.unparse(node.value)}`"
 
