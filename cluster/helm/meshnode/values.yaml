@@ -1,4 +1,4 @@
-# docs/guides/kubernetes.md explains these values.
+# docs/guides/kubernetes.md shows how to install the chart.
 
 image:
   # No image is published. Build cluster/Dockerfile, and push it to your registry.
