@@ -40,21 +40,33 @@ struct CallWindowTests {
     @Test("only a slot that was given back is used again, with its next number")
     func slots() {
         let slots = KeySlots()
-        let (unanswered, answered) = (slots.take(), slots.take())
+        let (unanswered, answered) = (slots.take(for: "/a"), slots.take(for: "/a"))
         slots.giveBack(answered)
-        let keys = [unanswered, answered, slots.take(), slots.take()].map(\.key)
+        let keys = [unanswered, answered, slots.take(for: "/a"), slots.take(for: "/a")].map(\.key)
         #expect(keys.map { $0.dropFirst(33) } == [".0.1", ".1.1", ".1.2", ".2.1"])
         #expect(Set(keys.map { $0.prefix(33) }).count == 1)
+    }
+
+    @Test("an actor gets its own slot again, and the actors beyond a limit share one")
+    func reserved() {
+        let slots = KeySlots()
+        for _ in 0..<2 {
+            for actor in 0..<100 {
+                let slot = slots.take(for: "/a/\(actor)")
+                slots.giveBack(slot)
+                #expect(slot.key.split(separator: ".")[1] == "\(actor <= 64 ? actor : 0)")
+            }
+        }
     }
 
     @Test("a jump of the clock, as in the clone of a snapshot, ends the use of all earlier slots")
     func clone() {
         let slots = KeySlots()
-        let (idle, open) = (slots.take(at: 1_000), slots.take(at: 1_000))
+        let (idle, open) = (slots.take(for: "/a", at: 1_000), slots.take(for: "/a", at: 1_000))
         slots.giveBack(idle)
-        let first = slots.take(at: 1_061)
+        let first = slots.take(for: "/a", at: 1_061)
         slots.giveBack(open)
-        let keys = [first, slots.take(at: 1_061)].map(\.key)
+        let keys = [first, slots.take(for: "/a", at: 1_061)].map(\.key)
         #expect(keys.map { $0.dropFirst(33) } == [".0.1", ".1.1"])
         #expect(keys.allSatisfy { $0.prefix(33) != idle.key.prefix(33) })
     }

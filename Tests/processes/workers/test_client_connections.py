@@ -222,7 +222,7 @@ class Connections(AccessCase):
         self.assertGreater(proxy.batches[0], 500)
         self.assertTrue(all(map(SLOT_KEY.fullmatch, proxy.keys)))
         self.assertEqual(len(set(proxy.keys)), len(callers))
-        self.assertLessEqual(len({key.rpartition(".")[0] for key in proxy.keys}), 2 * size + 1)
+        self.assertLessEqual(len({key.rpartition(".")[0] for key in proxy.keys}), 3 * size)
 
     def check_windows(self, follow):
         self.check_window(follow, [f"/stub/{index % 1000}" for index in range(10_000)], 1536)
@@ -254,17 +254,18 @@ class Connections(AccessCase):
 
         def use_threads():
             with SyncClient(proxy.urls, token=self.token) as client, ThreadPoolExecutor(8) as threads:
-                return list(threads.map(lambda number: client.ask(f"{ECHO}/{number}", number), range(40)))
+                return list(threads.map(lambda number: client.ask(f"{ECHO}/threads", number), range(40)))
 
         self.assertEqual(self.run_with(proxy, lambda: asyncio.to_thread(use_threads)), list(range(40)))
         self.assertEqual(len(proxy.links), 1)
-        self.assertLessEqual(len({key.rpartition(".")[0] for key in proxy.keys}), 8)
+        # The first call has a shared slot, and the others have those that are reserved for the actor.
+        self.assertLessEqual(len({key.rpartition(".")[0] for key in proxy.keys}), 1 + 8)
 
         proxy = FrameProxy([self.url], self.token)
         self.run_with(proxy, lambda: output_of(sys.executable, "-c", FORKS, proxy.urls[0], self.token))
         before, child, after = (key.split(".") for key in proxy.keys)
         self.assertEqual([len(link.requests) for link in proxy.links], [2, 1])
-        self.assertEqual(after, [before[0], "0", "2"])
+        self.assertEqual(after, [before[0], "1", "1"])
         self.assertNotEqual(child[0], before[0])
 
     def test_a_program_that_never_closes_its_client_ends_quietly(self):

@@ -35,6 +35,12 @@ extension NodeClient {
         }
     }
 
+    /// `/accounts/ann` for `/v1/call/accounts/ann?method=pay`, and likewise for a send. Nil for a signal.
+    private static func actor(in target: String) -> String? {
+        guard target.hasPrefix("/v1/call/") || target.hasPrefix("/v1/send/") else { return nil }
+        return String(Substring(target.utf8.dropFirst("/v1/call".utf8.count).prefix { $0 != UInt8(ascii: "?") }))
+    }
+
     private func sendWithRoom(
         _ request: NodeAPI.Request, key given: String?, timeout: Duration?, prefix: () async -> String
     ) async throws -> NodeAPI.Answer {
@@ -45,7 +51,8 @@ extension NodeClient {
         while true {
             let derived = keys?.take(path: request.path, delay: delay, body: request.body ?? [])
             let slot =
-                given == nil && derived == nil && !request.path.hasPrefix("/v1/agents/") ? self.slots.take() : nil
+                given == nil && derived == nil && !request.path.hasPrefix("/v1/agents/")
+                ? self.slots.take(for: Self.actor(in: request.path)) : nil
             var key = given ?? derived?.text ?? slot?.key
             if key == nil { key = await prefix() + UUID().uuidString }
             var keyed = request

@@ -116,13 +116,21 @@ async def test_a_body_in_parts_is_confirmed_and_a_broken_one_is_no_result() -> N
 
 def test_slots_are_reused_only_after_an_answer_and_a_new_id_follows_the_last() -> None:
     slots = _slots.Slots()
-    first, second = slots.take(), slots.take()
-    client = first.client
-    slots.finish(first, True)
+    client, second = slots.take("/a").client, slots.take("/a")
     slots.finish(second, True)
-    assert slots.take().key == f"~{client}.1.2"
+    assert slots.take("/a").key == f"~{client}.1.2"
     slots.finish(second, False)
-    assert [slots.take().key for _ in range(2)] == [f"~{client}.0.2", f"~{client}.2.1"]
-    *_, last, new = (slots.take() for _ in range(65_534))
-    assert (last.key, new.index) == (f"~{client}.65535.1", 0)
+    third, *_, last, new = (slots.take("/a") for _ in range(65_535))
+    assert (third.key, last.key, new.index) == (f"~{client}.2.1", f"~{client}.65535.1", 0)
     assert new.client != client
+
+
+def test_an_actor_gets_its_own_slot_again_and_the_actors_beyond_a_limit_share_one() -> None:
+    slots = _slots.Slots()
+
+    def call(actor: int) -> int:
+        slots.finish(slot := slots.take(f"/a/{actor}"), True)
+        return slot.index
+
+    for _ in range(2):
+        assert [call(actor) for actor in range(100)] == [*range(65), *[0] * 35]

@@ -129,12 +129,24 @@ test("a browser probes a quiet node, and leaves one that does not answer", async
 
 test("slots are reused only after an answer, and a new id follows the last", () => {
   const slots = new Slots();
-  const [first, second] = [slots.take(), slots.take()];
-  slots.finish(first, true);
+  const take = () => slots.take("/a");
+  const [first, second] = [take(), take()];
   slots.finish(second, true);
-  assert.equal(keyOf(slots.take()), `~${first.client}.1.2`);
+  assert.equal(keyOf(take()), `~${first.client}.1.2`);
   slots.finish(second, false);
-  const keys = Array.from({ length: 65_536 }, () => keyOf(slots.take()).replace(first.client, "first"));
-  assert.deepEqual([keys[0], keys[1], keys.at(-2)], ["~first.0.2", "~first.2.1", "~first.65535.1"]);
+  const keys = Array.from({ length: 65_535 }, () => keyOf(take()).replace(first.client, "first"));
+  assert.deepEqual([keys[0], keys.at(-2)], ["~first.2.1", "~first.65535.1"]);
   assert.match(keys.at(-1) ?? "", /^~[0-9a-f]{32}\.0\.1$/);
+});
+
+test("an actor gets its own slot again, and the actors beyond a limit share one", () => {
+  const slots = new Slots();
+  const call = (actor: number) => {
+    const slot = slots.take(`/a/${actor}`);
+    slots.finish(slot, true);
+    return slot.index;
+  };
+  const round = () => Array.from({ length: 100 }, (_, actor) => call(actor));
+  const expected = Array.from({ length: 100 }, (_, actor) => (actor <= 64 ? actor : 0));
+  assert.deepEqual([round(), round()], [expected, expected]);
 });

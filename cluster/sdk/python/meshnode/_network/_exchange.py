@@ -65,7 +65,7 @@ class Request:
         """Those of an attempt that has room now, and that times out at `end`."""
         headers = dict(self.headers)
         if self.key is None and self.slots is not None:
-            self.slot = self.slots.take()
+            self.slot = self.slots.take(self.actor)
             self.key = self.slot.key
         if self.key is not None:
             headers["Idempotency-Key"] = self.key

@@ -63,7 +63,7 @@ async function post(
       const given = options.idempotencyKey === undefined ? derived?.key : idempotencyKey(options.idempotencyKey);
       let [slot, isAnswered] = [undefined as Slot | undefined, false];
       const lateHeaders = () => {
-        if (given === undefined) slot ??= transport.slots.take();
+        if (given === undefined) slot ??= transport.slots.take(call.path);
         const headers: Record<string, string> = { "Idempotency-Key": given ?? keyOf(slot as Slot) };
         if (delay) headers["Meshnode-Delay-Ms"] = delay;
         if (verb === "call") {
