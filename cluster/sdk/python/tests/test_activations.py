@@ -121,3 +121,15 @@ async def test_a_turn_is_the_parent_of_the_users_spans() -> None:
 
     answer = await Turns(Traced).turn({"$method": "span"}, traceparent=f"00-{'a' * 32}-{7:016x}-01")
     assert answer["reply"] == 7
+
+
+async def test_a_scalar_reply_is_converted_to_its_annotation_or_refused() -> None:
+    class Scalars(Actor):
+        @method
+        async def number(self, value: object) -> int:
+            return value  # type: ignore[return-value]
+
+    turns = Turns(Scalars)
+    replies = [(await turns.call("number", value=value))["reply"] for value in (7, True, "8", 2**70)]
+    assert repr(replies) == repr([7, 1, 8, 2**70])
+    assert "does not match its annotation" in (await turns.call("number", value=None))["error"]["message"]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 import typing
+from types import MethodType
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar, cast
 
 from ._awaited import watched
@@ -107,7 +108,8 @@ class Actor(Generic[S]):
     if not TYPE_CHECKING:  # Type checkers would accept every attribute.
 
         def __getattribute__(self, name: str) -> Any:
-            return watched(super().__getattribute__(name))
+            member = super().__getattribute__(name)
+            return watched(member) if type(member) is MethodType else member
 
         def __setattr__(self, name: str, value: Any) -> None:
             if name != "state" and name in self._actor_class.model.keys:

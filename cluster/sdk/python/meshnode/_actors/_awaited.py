@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import contextlib
 import functools
 import inspect
 import linecache
 import re
 import sys
 import traceback
-from collections.abc import Coroutine, Iterator
+from collections.abc import Coroutine
 from contextvars import ContextVar
 from types import MethodType
 from typing import Any
@@ -55,24 +54,30 @@ def watched(member: Any) -> Any:
     return MethodType(functools.update_wrapper(_Noting(function), function), member.__self__)
 
 
-@contextlib.contextmanager
-def checking_awaits() -> Iterator[None]:
-    """Surrounds a method or a hook of an `Actor`."""
-    made: list[tuple[Coroutine[Any, Any, Any], str]] = []
-    token = _made.set(made)
-    try:
-        yield
-    except (TypeError, AttributeError) as error:
-        if hint := await_hint(error) or (_USES_COROUTINE.search(str(error)) and _missing_await(made)):
-            raise TypeError(f"{error}; {hint}") from error
-        raise
-    else:
-        if problem := _missing_await(made):
-            raise TypeError(problem)
-    finally:
-        _made.reset(token)
-        for coroutine in (coroutine for coroutine, _ in made if _is_waiting(coroutine)):
-            coroutine.close()
+class checking_awaits:
+    """Surrounds a method or a hook of an `Actor`. A class costs less than a generator."""
+
+    __slots__ = ("_made", "_token")
+
+    def __enter__(self) -> None:
+        self._made: list[tuple[Coroutine[Any, Any, Any], str]] = []
+        self._token = _made.set(self._made)
+
+    def __exit__(self, _: object, error: BaseException | None, __: object) -> None:
+        made = self._made
+        try:
+            if error is None:
+                if made and (problem := _missing_await(made)):
+                    raise TypeError(problem)
+            elif isinstance(error, TypeError | AttributeError) and (
+                hint := await_hint(error) or (_USES_COROUTINE.search(str(error)) and _missing_await(made))
+            ):
+                raise TypeError(f"{error}; {hint}") from error
+        finally:
+            _made.reset(self._token)
+            for coroutine, _ in made:
+                if _is_waiting(coroutine):
+                    coroutine.close()
 
 
 def _missing_await(made: list[tuple[Coroutine[Any, Any, Any], str]]) -> str | None:

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import contextlib
 import inspect
 import re
 import sys
 import warnings
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from contextvars import ContextVar
-from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar, overload
 
 from pydantic import TypeAdapter
@@ -159,30 +157,31 @@ _made_in: dict[int, _Run | None] = {}
 """The run of each call by the call's id, or None in a replay. As an attribute, it would be copied with the call."""
 
 
-@dataclass
-class _Turn:
-    method: str
-    calls: list[ActorCall[Any]] = field(default_factory=list)
-    is_open: bool = True
-
-
-_current_turn: ContextVar[_Turn | None] = ContextVar("meshnode_turn", default=None)
-
-
-@contextlib.contextmanager
-def executing(method: str) -> Iterator[None]:
+class executing:
     """Surrounds a method. A call that it makes and does not send fails the turn, since its effect would be lost."""
-    token = _current_turn.set(turn := _Turn(method))
-    try:
-        yield
-        for call in turn.calls:
-            if not call._is_used:
-                raise call._misused("was never sent")
-    finally:
-        _current_turn.reset(token)
-        for call in turn.calls:
-            call._is_used = True
-        turn.is_open, turn.calls = False, []
+
+    __slots__ = ("_token", "calls", "is_open", "method")
+
+    def __init__(self, method: str) -> None:
+        self.method, self.is_open = method, True
+        self.calls: list[ActorCall[Any]] = []
+
+    def __enter__(self) -> None:
+        self._token = _current_turn.set(self)
+
+    def __exit__(self, _: object, error: BaseException | None, __: object) -> None:
+        try:
+            for call in self.calls if error is None else ():
+                if not call._is_used:
+                    raise call._misused("was never sent")
+        finally:
+            _current_turn.reset(self._token)
+            for call in self.calls:
+                call._is_used = True
+            self.is_open, self.calls = False, []
+
+
+_current_turn: ContextVar[executing | None] = ContextVar("meshnode_turn", default=None)
 
 
 class InvalidPath(ValueError):

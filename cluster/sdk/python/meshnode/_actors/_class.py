@@ -57,6 +57,8 @@ class ActorClass:
 
     def signature(self, name: object) -> Signature | None:
         """That of a function of the class, with or without a mark. It is read on demand, for forward references."""
+        if type(name) is str and name in self._signatures:
+            return self._signatures[name]
         if not isinstance(name, str) or name in (*HOOKS, "migrate") or name.startswith("__"):
             return None
         member = self._members.get(name)

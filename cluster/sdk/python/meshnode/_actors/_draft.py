@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Container
-from typing import Any, NamedTuple
+from dataclasses import dataclass
+from typing import Any
 
 from .._errors import InvalidOutput, MeshError
 from .._values import _json
@@ -19,7 +20,8 @@ Fields = dict[str, bytes]
 """The JSON of each key."""
 
 
-class _Plan(NamedTuple):
+@dataclass(slots=True)
+class _Plan:
     """What is to be stored."""
 
     fields: Fields
@@ -33,12 +35,16 @@ class _Plan(NamedTuple):
 class Draft:
     """Creating it loads the state. It raises `ValueError` if the keys do not fit the type."""
 
-    def __init__(self, model: StateModel, keys: State) -> None:
+    def __init__(self, model: StateModel, keys: State, *, is_read: bool = False) -> None:
+        """The draft of a read may only be asked `differs_from`."""
         self._model, self._keys, self._exists = model, keys, bool(keys._current)
         self._raw, self._notes = keys._encoded_except(RESERVED), keys._decoded(NOTES)
         self._stored = _json.join(self._raw)
-        kept = None if self._notes else model.read_back.take(self._stored)
+        kept = None if self._notes else model.read_back.take(id(keys), self._stored)
         self.state = kept[0] if kept else self._parse(self._raw, self._notes, self._stored)
+        if is_read and not model.has_code and (plain := kept[1] if kept else plain_form(self.state)):
+            self._plain: bytes | None = plain
+            return
         self._encoded = self._stored if kept else model.encode(self.state)
         """It has the defaults, and lacks what the type does not know."""
         self._plain = kept[1] if kept else plain_form(self.state)
@@ -75,7 +81,7 @@ class Draft:
         if plain is not None and plain == self._plain and self._encoded == self._stored and not written:
             return self._exists
         plan = self._plan(state, None, is_plain=plain is not None)
-        if both := plan.changed & written:
+        if written and (both := plan.changed & written):
             problem = f"the turn has changed '{min(both)}' in both self.state and ctx.state"
             raise RuntimeError(f"{problem}; use only one of them")
         try:
@@ -85,7 +91,7 @@ class Draft:
             raise
         if plain is not None and plain == plain_form(read):
             if plan.whole and not self._model.may_draw:
-                self._model.read_back.keep(plan.whole, read, plain)
+                self._model.read_back.keep(id(self._keys), plan.whole, read, plain)
         elif not is_same(state, read, self._model.carry):
             plan = self._reconciled(state, plan, read)
         if not (plan.changed or self._exists or self._keys or plan.notes != self._notes or self.has_drawn_defaults):

@@ -161,6 +161,8 @@ class Signature:
 
     def convert(self, args: Any, note: Note | None = None) -> dict[str, Any]:
         """The JSON arguments of a call in their types, with the defaults. It raises `InvalidInput`."""
+        if not self._parameters and args == {} and not note:
+            return {}
         model = _json.convert(args, self._arguments, f"the call of {self.name}", InvalidInput)
         converted: dict[str, Any] = dict(zip(self._annotations, vars(model).values(), strict=True))
         return with_sent_note(converted, note, f"the call of {self.name}", InvalidInput) if note else converted
@@ -175,10 +177,18 @@ class Signature:
                 return loss.below(name)
         return None
 
+    def is_final(self, reply: Any) -> bool:
+        """Whether the reply fits the annotation and is its own JSON data, as a small scalar is. It needs no check."""
+        if (kind := type(reply)) is not self.returns and self.reply_adapter is not None:
+            return False
+        if kind is int:
+            return bool(reply.bit_length() < 64)
+        return kind is bool or reply is None or (kind is str and len(reply) < 4096 and reply.isascii())
+
     def bind(self, function: Callable[..., Any], args: Any, note: Note | None) -> Callable[[], Any]:
         """The function with the JSON arguments of a call, converted to their types. It raises `InvalidInput`."""
         keywords = self.convert(args, note)
-        positional = list(map(keywords.pop, self._positional_only))
+        positional = list(map(keywords.pop, self._positional_only)) if self._positional_only else ()
         return functools.partial(function, *positional, **keywords)
 
 

@@ -87,7 +87,7 @@ class StateModel:
         if self._adapter is None:
             return None
         try:
-            state = self._adapter.validate_json(whole)
+            state = self._adapter.validator.validate_json(whole)
         except ValidationError as error:  # Another version may have stored other keys.
             state = _json.parse(_json.without_forbidden(whole, error), self._adapter, self.what, InvalidOutput)
         for key, (checksum, note) in notes.items() if notes else ():
@@ -99,7 +99,7 @@ class StateModel:
     def encode(self, state: Any, **options: Any) -> bytes:
         """One JSON object, which may have lost a part of the state."""
         try:
-            return b"{}" if self._adapter is None else self._adapter.dump_json(state, **AS_STORED, **options)
+            return b"{}" if self._adapter is None else self._adapter.serializer.to_json(state, **AS_STORED, **options)
         except ValueError as error:
             raise InvalidOutput(f"{self.what} cannot be serialised: {error}") from None
 

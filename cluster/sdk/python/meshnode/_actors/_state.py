@@ -95,6 +95,8 @@ class State(MutableMapping[str, Any]):
 
     def changes(self) -> Changes:
         """What differs from the stored state."""
+        if not (self._touched or self._open):
+            return {}
         current, stored = self._current, self._stored
         for key, value in self._open.items():
             what = f"the state '{key}'"

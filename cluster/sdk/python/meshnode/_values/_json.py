@@ -25,8 +25,7 @@ def encode(value: Any) -> bytes:
     return to_json(value, by_alias=True, inf_nan_mode="null")
 
 
-def decode(data: bytes | str) -> Any:
-    return from_json(data)
+decode: Callable[[bytes | str], Any] = from_json
 
 
 def join(members: Mapping[str, bytes]) -> bytes:
@@ -142,7 +141,7 @@ def convert_input(value: Any, adapter: TypeAdapter[Any] | None, what: str) -> An
 
 def parse(data: bytes | str, adapter: TypeAdapter[Any] | None, what: str, failure: Failure) -> Any:
     try:
-        return from_json(data) if adapter is None else adapter.validate_json(data)
+        return from_json(data) if adapter is None else adapter.validator.validate_json(data)
     except ValidationError as error:
         # A model writes its computed fields, although it may forbid them.
         if adapter and (keys := computed_keys(adapter.core_schema)):

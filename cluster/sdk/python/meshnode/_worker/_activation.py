@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import contextvars
 import logging
 import weakref
@@ -263,23 +262,28 @@ class Activation(ActorInstance):
 
     async def _read(self, turn: Turn, reader: str, message: Any) -> tuple[Any, Changes]:
         """The reply of a read-only method, and the migration or the defaults that have to commit before it."""
-        state, typed = self._context.state, self._definition.typed
+        state, typed = self._context._state, self._definition.typed
         assert typed is not None
         migration = self._staged.migration
         if not (migration or self._is_prepared or self._staged.state):
             migration = await typed.prepare(self._instance, self._versions.newer)
         before = state.changes()
         reply = await self._dispatch(turn, 0, message)
-        with contextlib.suppress(InvalidOutput, TooLarge):  # Only a new value can be invalid.
+        try:
             if state.changes() == before:
                 return reply, migration
+        except (InvalidOutput, TooLarge):  # Only a new value can be invalid.
+            pass
         raise write_in_read(reader, "change the state")
 
     def _commit(self, reply: Any) -> None:
         context = self._context
         changes = context._state.changes()
-        effects = {"send": context._outbox, "timers": context._timers, "start": context._starts}
-        self._answer({"reply": reply, **{name: each for name, each in effects.items() if each}}, changes)
+        answer = {"reply": reply}
+        if context._outbox or context._timers or context._starts:
+            effects = {"send": context._outbox, "timers": context._timers, "start": context._starts}
+            answer |= {name: each for name, each in effects.items() if each}
+        self._answer(answer, changes)
         self._staged = _NOTHING_STAGED
 
     def _commit_read(self, reply: Any, migration: Changes) -> None:

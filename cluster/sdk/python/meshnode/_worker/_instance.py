@@ -56,7 +56,7 @@ class ActorInstance:
         if (typed := self._definition.typed) is None:
             return await self._call_hook(message)
         if (call := typed.call_in(context._envelope, message)) is not None:
-            action = typed.action(self._instance, call, context.kind, turn)
+            action = typed.action(self._instance, call, context._envelope["kind"], turn)
         elif context.kind in ("ask", "tell") and "on_receive" not in self._definition.arities:
             raise typed.unknown_method(None)
         elif context.kind in ("reply", "failure") and f"on_{context.kind}" not in self._definition.arities:

@@ -106,6 +106,8 @@ class TypedTurns:
                 raise Refusal("invalid_input", str(error)) from None
             if is_own:
                 return None
+            if "reply" not in exact and signature.is_final(reply):
+                return reply
             adapter, what = signature.reply_adapter, f"the reply of {signature.title}"
             encoded, data = _json.encode_and_decode(reply := _json.validate(reply, adapter, what), adapter, what)
             if adapter is not None and "reply" in exact:
@@ -156,7 +158,7 @@ class TypedTurns:
             await self._migrate(instance, newer_versions)
         members = vars(instance)
         context = members["_actor_context"]
-        draft = self._load(context, newer_versions)
+        draft = self._load(context, newer_versions, is_read=context._reader is not None)
         members["_actor_state"] = draft.state
         token = loaded_attributes.set(LoadedAttributes(draft.state)) if self._model.has_code else None
         try:
@@ -179,9 +181,11 @@ class TypedTurns:
             keys[VERSION] = self._version
         return has_state
 
-    def _load(self, context: ActorContext, newer_versions: Sequence[str], *, is_migrated: bool = False) -> Draft:
+    def _load(
+        self, context: ActorContext, newer_versions: Sequence[str], *, is_migrated: bool = False, is_read: bool = False
+    ) -> Draft:
         try:
-            return Draft(self._model, context._state)
+            return Draft(self._model, context._state, is_read=is_read)
         except ValueError as error:
             source, fix = "the stored data", "give the class a new `version` with a `migrate` that converts it"
             if is_migrated:
