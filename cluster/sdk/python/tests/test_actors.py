@@ -6,7 +6,19 @@ from typing import Any
 
 import pytest
 
-from meshnode import ActorContext, AfterIdle, AfterMessage, AgentMesh, HandlerError, MeshError, OneTime, RestartBudget
+from meshnode import (
+    Actor,
+    ActorCall,
+    ActorContext,
+    AfterIdle,
+    AfterMessage,
+    AgentMesh,
+    HandlerError,
+    MeshError,
+    OneTime,
+    RestartBudget,
+    method,
+)
 from meshnode.testing import FakeNode
 
 
@@ -136,3 +148,18 @@ async def test_an_actor_that_cannot_start_fails_its_message(mesh: AgentMesh) -> 
     async with FakeNode(mesh):
         with pytest.raises(HandlerError, match="no database"):
             await mesh.ask("/broken/a")
+
+
+async def test_a_call_is_sent_with_the_arguments_that_it_has_by_then(mesh: AgentMesh) -> None:
+    @mesh.actor("/echoes/{name}")
+    class Echo(Actor):
+        @method
+        async def echo(self, items: list[Any]) -> list[Any]:
+            return items
+
+    async with FakeNode(mesh):
+        call = ActorCall("/echoes/a", "echo", {"items": (items := [1])})
+        items.append(2)
+        assert await mesh.ask(call) == [1]
+        call.args["items"].append(3)
+        assert await mesh.ask(call) == [1, 3]

@@ -18,6 +18,7 @@ from .._values import _json
 from .._values._losses import Loss
 from .._values._notes import Note, note_of, split_reply, with_sent_note
 from .._values._outline import is_plain
+from .._values._parts import SCALARS, fingerprint
 from ._limits import check_path
 
 R = TypeVar("R")
@@ -57,12 +58,17 @@ class ActorCall(Generic[Reply]):
         """The actor's path."""
         self.method = method
         given = dict(args or {})
-        body = marking_generated(_json.encode_input(given, f"the call of {method}"), given)
+        body = _json.encode_lossy(given, what := f"the call of {method}", InvalidInput)
         self.args: dict[str, Any] = _json.decode(body)
         """The arguments by name, as JSON data."""
+        self._encoded, self._fingerprint = body, fingerprint(self.args)
+        """Those of `args`, until a caller changes that."""
+        self._note: Note = {}
+        if self._fingerprint is None or self._fingerprint != fingerprint(given):
+            _json.refuse(_json.loss_in(given, body), what, InvalidInput)
+            body, self._note, self._fingerprint = marking_generated(body, given), note_of(given), None
         self._generated = body if isinstance(body, GeneratedBody) else None
         """The arguments as JSON, if they have generated fields and the method may have an effect."""
-        self._note: Note = note_of(given)
         self._loss: Loss | None = None
         """What the arguments would lose. A run refuses them only if its journal does not have the call."""
         self._adapter, self._returns = _json.adapter_for(returns), returns
@@ -109,10 +115,19 @@ class ActorCall(Generic[Reply]):
         self._refuse_loss()
         return {"$method": self.method, "args": self.args, **self._exact(is_reply_typed=is_reply_typed)}
 
+    def _encoded_args(self) -> bytes | None:
+        """The body of its request, if that is at hand."""
+        if self._fingerprint is not None and self._fingerprint == fingerprint(self.args):
+            return self._encoded
+        return self._generated
+
     def _refuse_loss(self) -> None:
-        _json.refuse(self._loss, f"the call of {self.method}", InvalidInput)
+        if self._loss is not None:
+            _json.refuse(self._loss, f"the call of {self.method}", InvalidInput)
 
     def _reply(self, value: Any) -> Any:
+        if type(value) in SCALARS and self._adapter is None:
+            return value
         return read_reply(value, self._adapter, f"the reply of {self.method} on {self.path}")
 
 

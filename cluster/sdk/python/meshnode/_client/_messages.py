@@ -91,8 +91,8 @@ class Messages(Operations):
         reply, position = reply if with_position else (reply, None)
         if isinstance(path, ActorCall) and returns is None:
             reply = path._reply(reply)
-        else:
-            reply = _json.convert(reply, _json.adapter_for(returns or Any), f"the reply of {path}", InvalidOutput)
+        elif returns:
+            reply = _json.convert(reply, _json.adapter_for(returns), f"the reply of {path}", InvalidOutput)
         return (reply, position) if with_position else reply
 
     async def tell(
@@ -128,7 +128,7 @@ class Messages(Operations):
         body: bytes | None = None
         if not isinstance(path, str):
             call = take_message(path, message, f"mesh.{name}")
-            noted, body = call._body(is_reply_typed=is_typed), call._generated
+            noted, body = call._body(is_reply_typed=is_typed), call._encoded_args()
             path, message, query = call.path, call.args, f"?method={call.method}"
         refuse_in_method()
         check_delivery(delivery, given)  # Reports a mistake also without a node.
