@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import contextlib
 import inspect
 import re
 import sys
 import warnings
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from contextvars import ContextVar
-from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar, overload
 
 from pydantic import TypeAdapter
@@ -20,6 +18,7 @@ from .._values import _json
 from .._values._losses import Loss
 from .._values._notes import Note, note_of, split_reply, with_sent_note
 from .._values._outline import is_plain
+from .._values._parts import SCALARS, fingerprint
 from ._limits import check_path
 
 R = TypeVar("R")
@@ -59,12 +58,17 @@ class ActorCall(Generic[Reply]):
         """The actor's path."""
         self.method = method
         given = dict(args or {})
-        body = marking_generated(_json.encode_input(given, f"the call of {method}"), given)
+        body = _json.encode_lossy(given, what := f"the call of {method}", InvalidInput)
         self.args: dict[str, Any] = _json.decode(body)
         """The arguments by name, as JSON data."""
+        self._encoded, self._fingerprint = body, fingerprint(self.args)
+        """Those of `args`, until a caller changes that."""
+        self._note: Note = {}
+        if self._fingerprint is None or self._fingerprint != fingerprint(given):
+            _json.refuse(_json.loss_in(given, body), what, InvalidInput)
+            body, self._note, self._fingerprint = marking_generated(body, given), note_of(given), None
         self._generated = body if isinstance(body, GeneratedBody) else None
         """The arguments as JSON, if they have generated fields and the method may have an effect."""
-        self._note: Note = note_of(given)
         self._loss: Loss | None = None
         """What the arguments would lose. A run refuses them only if its journal does not have the call."""
         self._adapter, self._returns = _json.adapter_for(returns), returns
@@ -111,10 +115,19 @@ class ActorCall(Generic[Reply]):
         self._refuse_loss()
         return {"$method": self.method, "args": self.args, **self._exact(is_reply_typed=is_reply_typed)}
 
+    def _encoded_args(self) -> bytes | None:
+        """The body of its request, if that is at hand."""
+        if self._fingerprint is not None and self._fingerprint == fingerprint(self.args):
+            return self._encoded
+        return self._generated
+
     def _refuse_loss(self) -> None:
-        _json.refuse(self._loss, f"the call of {self.method}", InvalidInput)
+        if self._loss is not None:
+            _json.refuse(self._loss, f"the call of {self.method}", InvalidInput)
 
     def _reply(self, value: Any) -> Any:
+        if type(value) in SCALARS and self._adapter is None:
+            return value
         return read_reply(value, self._adapter, f"the reply of {self.method} on {self.path}")
 
 
@@ -159,30 +172,31 @@ _made_in: dict[int, _Run | None] = {}
 """The run of each call by the call's id, or None in a replay. As an attribute, it would be copied with the call."""
 
 
-@dataclass
-class _Turn:
-    method: str
-    calls: list[ActorCall[Any]] = field(default_factory=list)
-    is_open: bool = True
-
-
-_current_turn: ContextVar[_Turn | None] = ContextVar("meshnode_turn", default=None)
-
-
-@contextlib.contextmanager
-def executing(method: str) -> Iterator[None]:
+class executing:
     """Surrounds a method. A call that it makes and does not send fails the turn, since its effect would be lost."""
-    token = _current_turn.set(turn := _Turn(method))
-    try:
-        yield
-        for call in turn.calls:
-            if not call._is_used:
-                raise call._misused("was never sent")
-    finally:
-        _current_turn.reset(token)
-        for call in turn.calls:
-            call._is_used = True
-        turn.is_open, turn.calls = False, []
+
+    __slots__ = ("_token", "calls", "is_open", "method")
+
+    def __init__(self, method: str) -> None:
+        self.method, self.is_open = method, True
+        self.calls: list[ActorCall[Any]] = []
+
+    def __enter__(self) -> None:
+        self._token = _current_turn.set(self)
+
+    def __exit__(self, _: object, error: BaseException | None, __: object) -> None:
+        try:
+            for call in self.calls if error is None else ():
+                if not call._is_used:
+                    raise call._misused("was never sent")
+        finally:
+            _current_turn.reset(self._token)
+            for call in self.calls:
+                call._is_used = True
+            self.is_open, self.calls = False, []
+
+
+_current_turn: ContextVar[executing | None] = ContextVar("meshnode_turn", default=None)
 
 
 class InvalidPath(ValueError):
