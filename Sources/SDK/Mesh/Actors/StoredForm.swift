@@ -137,7 +137,7 @@ extension ExactJSON {
         return members.allSatisfy { key, value in read[key].map(value.agrees(with:)) ?? true }
     }
 
-    private func hasKeys(beyond read: ExactJSON) -> Bool {
+    func hasKeys(beyond read: ExactJSON) -> Bool {
         switch (self, read) {
         case (.object(let stored), .object):
             stored.contains { key, value in read[key].map(value.hasKeys(beyond:)) ?? (value != .null) }

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshActors
+internal import Synchronization
 
 /// The rows of one table during one turn. A read sees all earlier turns, and this turn's own writes.
 public struct TableRows<Key: TableKey, Value: Codable & Sendable>: Sendable {
@@ -15,15 +16,32 @@ public struct TableRows<Key: TableKey, Value: Codable & Sendable>: Sendable {
     /// Writes a row, in place of any with this key.
     ///
     /// A row that this turn has read keeps the fields that `Value` does not know, and the mark of a newer version.
-    /// Delete it first to drop them.
+    /// Delete it first to drop them. They also move with the value of a row that the turn reads and deletes, if it is put
+    /// under a key that the turn has not read, and is unchanged or has the same `id`.
     public func put(_ key: Key, _ value: Value) throws {
         let key = try self.json(of: key)
         let json = try ExactJSON(value, as: "a row of '\(self.table.name)'")
-        self.turn.write(key, try self.withUnknownKeys(json, at: key), in: self.table.name)
+        try self.write(json, at: key)
     }
 
     /// Deletes a row, if there is one with this key.
-    public func delete(_ key: Key) throws { self.turn.write(try self.json(of: key), nil, in: self.table.name) }
+    public func delete(_ key: Key) throws {
+        let key = try self.json(of: key)
+        let removed = self.readRow(at: key)
+        self.turn.write(key, nil, in: self.table.name)
+        guard let removed else { return }
+        self.turn.removed.withLock { $0[self.table.name, default: []].append(removed) }
+        guard removed.hasUnknownKeys else { return }
+        // The turn may have put the value before it deleted the row.
+        let copies = self.turn.writes(in: self.table.name).filter { row in
+            guard let value = row["value"], removed.isOrigin(of: value, fingerprint: value.fingerprint) else {
+                return false
+            }
+            return self.turn.origin(of: row["key"] ?? .null, in: self.table.name) == nil
+        }
+        guard copies.count <= 1 else { throw self.doubt(about: key) }
+        if let copy = copies.first { try self.write(copy["value"] ?? .null, at: copy["key"] ?? .null) }
+    }
 
     /// The value of a row, or nil if there is none with this key.
     public func get(_ key: Key) async throws -> Value? {
@@ -117,10 +135,60 @@ public struct TableRows<Key: TableKey, Value: Codable & Sendable>: Sendable {
             json = try json.migrated { try migrate(&$0, found) }
         }
         let origin = TurnRows.Source(value: json, newerVersion: isNewer ? found : nil)
-        self.turn.setOrigin(origin, of: row["key"] ?? .null, in: self.table.name)
+        let key = row["key"] ?? .null
+        // A new row that the turn reads back may still turn out to have moved there.
+        if self.turn.written(key, in: self.table.name) == nil || self.turn.origin(of: key, in: self.table.name) != nil {
+            self.turn.setOrigin(origin, of: key, in: self.table.name)
+        }
         do { return try convert(json, code: .invalidValue, as: self.name(of: row)) } catch {
             throw AgentError("invalid_state", error.message, hint: "convert it in the table's migrate")
         }
+    }
+
+    private func write(_ json: ExactJSON, at key: ExactJSON) throws {
+        if let source = try self.takeRemoved(json, movedTo: key) {
+            self.turn.setOrigin(source, of: key, in: self.table.name)
+        }
+        self.turn.write(key, try self.withUnknownKeys(json, at: key), in: self.table.name)
+    }
+
+    /// The deleted row that this value comes from. A row that the turn has read under this key takes precedence.
+    private func takeRemoved(_ json: ExactJSON, movedTo key: ExactJSON) throws -> TurnRows.Source? {
+        let name = self.table.name
+        return try self.turn.removed.withLock { removed -> TurnRows.Source? in
+            guard let rows = removed[name], self.turn.origin(of: key, in: name) == nil else { return nil }
+            let fingerprint = json.fingerprint
+            let matches = rows.indices.filter { rows[$0].isOrigin(of: json, fingerprint: fingerprint) }
+            guard let first = matches.first, !matches.contains(where: { rows[$0].key.isIdentical(to: key) }) else {
+                return nil
+            }
+            if let foreign = matches.first(where: { rows[$0].hasUnknownKeys }),
+                !matches.allSatisfy({ rows[$0].source.value.isIdentical(to: rows[foreign].source.value) })
+            {
+                throw self.doubt(about: rows[foreign].key)
+            }
+            removed[name]?.remove(at: first)
+            return rows[first].hasUnknownKeys ? rows[first].source : nil
+        }
+    }
+
+    /// Nil unless the turn has read the row, and it is an object or an array.
+    private func readRow(at key: ExactJSON) -> TurnRows.Removed? {
+        guard let source = self.turn.origin(of: key, in: self.table.name),
+            source.value.object != nil || source.value.array != nil, let known = self.known(of: source.value)
+        else { return nil }
+        return TurnRows.Removed(
+            key: key, source: source, hasUnknownKeys: source.value.hasKeys(beyond: known), id: known["id"],
+            fingerprint: known.fingerprint)
+    }
+
+    private func doubt(about key: ExactJSON) -> AgentError {
+        AgentError(
+            "invalid_state",
+            "\(self.name(of: ["key": key])) has fields that this code does not know, and its value cannot be told "
+                + "from another that the turn moves",
+            hint: "deploy the code that has stored them, delete each row just before you put it, or give values an 'id'"
+        )
     }
 
     private func withUnknownKeys(_ written: ExactJSON, at key: ExactJSON) throws -> ExactJSON {
