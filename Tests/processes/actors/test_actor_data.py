@@ -2,11 +2,13 @@
 
 import json
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
 from access_support import AccessCase
+from partition_support import PartitionCase
 from repair_support import listed, post
 from sdk_support import start_worker
 from support import wait_until
@@ -218,3 +220,32 @@ class ActorData(AccessCase):
         wait_until("it shows the old state", lambda: watch.text() == '1  {"count":1}  (not migrated yet)\n')
         post(self.node, "call", "/desks/old/a", "add")
         wait_until("it shows the new state", lambda: watch.text().endswith('{"count":2,"text":""}\n'))
+
+
+class LostLeader(PartitionCase):
+    def test_an_import_counts_exactly_though_a_leader_is_lost(self) -> None:
+        alpha, _, gamma = self.three()
+        self.mesh.wait_replicas()
+        self.apply(alpha, "box", "/boxes/{key}", ["cat"])
+        for node in self.mesh.nodes:
+            node.wait_until("it has the type", lambda n=node: "box" in n.command("get").stdout)
+            node.wait_until("the gate is open", lambda n=node: n.request("GET", "/v1/exists/boxes/x").status == 200)
+        pieces = [{"path": f"/boxes/{n}", "records": [state(f"/boxes/{n}", "count", n)]} for n in range(8000)]
+
+        def load(some: list[dict[str, Any]]) -> Any:
+            return alpha.request("POST", "/v1/import", json.dumps(some), {"Content-Type": "application/json"}).json
+
+        self.assertEqual(load(pieces[:1000]), {"present": [], "refused": []})
+        # A leader imports its partitions in their order, so it has most of its work before it after this actor.
+        places = [alpha.request("GET", "/v1/explain" + each["path"]).json for each in pieces[1000:1200]]
+        first = min((each for each in places if each.get("leader") == gamma.name), key=lambda each: each["partition"])
+        with ThreadPoolExecutor(1) as pool:
+            result = pool.submit(load, pieces)
+            alpha.wait_until(
+                "gamma has imported an actor",
+                lambda: result.done() or alpha.request("GET", "/v1/exists" + first["path"]).json.get("exists"),
+                poll=0.005,
+            )
+            gamma.process.kill()
+            self.assertEqual(result.result()["refused"], [])
+            self.assertEqual(len(result.result()["present"]), 1000)

@@ -11,6 +11,7 @@ struct ActorDataService: MeshService {
         /// The bytes of a large state from this offset on.
         case slice(path: String, offset: Int)
         case exists(path: String)
+        case existing(paths: [String])
         case tables(path: String)
         case rows(path: String, table: String, after: [UInt8]?, limit: Int)
         case export(prefix: String, partition: UInt16, after: String)
@@ -42,6 +43,8 @@ struct ActorDataService: MeshService {
             return try await node.states(query, in: partitions.map(Partition.init(index:))).encoded()
         case .slice(let path, let offset): return try await node.slice(of: ActorPath(path), from: offset).encoded()
         case .exists(let path): return JSON.encode(try await node.presence(of: ActorPath(path)).isWhole)
+        case .existing(let paths):
+            return JSON.encode(try await ActorImport(node: node).existence(of: paths.map { try ActorPath($0) }))
         case .tables(let path): return JSON.encode(try await node.tables(of: ActorPath(path)))
         case .rows(let path, let table, let after, let limit):
             return try await node.rows(of: ActorPath(path), table: table, after: after, limit: limit)

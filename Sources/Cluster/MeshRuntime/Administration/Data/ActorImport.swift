@@ -26,7 +26,7 @@ struct ActorImport {
     private typealias Numbered = (index: Int, piece: ImportPiece)
 
     /// Half of the administrative requests that a node takes at a time.
-    private static let waveMax = 512
+    static let waveMax = 512
     private static let attemptsMax = 50
     private static let pause = Duration.milliseconds(100)
     private static let exists = "it exists with other data; 'meshnode state delete' makes room for the import"
@@ -59,6 +59,21 @@ struct ActorImport {
         }
         result.refused += pending.map { ImportResult.Refused(index: $0.index, reason: "it is busy; try again") }
         return result
+    }
+
+    /// Whether each of these actors exists. Those without a record cost one read for each partition.
+    func existence(of paths: [ActorPath]) async throws -> [Bool] {
+        try await withThrowingDiscardingTaskGroup { [node = self.node] group in
+            for partition in Set(paths.map(node.partition(of:))) {
+                group.addTask { try await node.confirmLeadership(of: partition) }
+            }
+        }
+        let known = try await self.recorded(among: paths)
+        var exists: [Bool] = []
+        for path in paths {
+            exists.append(known.contains(path) ? try await self.node.presence(of: path).isWhole : false)
+        }
+        return exists
     }
 
     /// Returns the pieces to try again.

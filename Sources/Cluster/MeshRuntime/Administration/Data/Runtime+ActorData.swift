@@ -114,6 +114,7 @@ extension Runtime: ActorData {
         try await self.requireActorData("imports")
         var result = ImportResult()
         var places: [Partition: [Int]] = [:]
+        var paths: [Int: String] = [:]
         for (index, piece) in pieces.enumerated() {
             do throws(JSONFields.Mistake) {
                 guard piece.count <= ImportResult.pieceBytesMax else {
@@ -122,20 +123,36 @@ extension Runtime: ActorData {
                 var fields = try JSONFields(piece, of: "the actor")
                 let path = try fields.path("path", of: "the actor")
                 places[self.placement.partition(of: path), default: []].append(index)
+                paths[index] = path.description
             } catch { result.refused.append(ImportResult.Refused(index: index, reason: error.description)) }
         }
+        let existing = try await self.existing(among: paths, at: places)
         let asked = Mutex<Set<Partition>>([])
         let answers = try await self.atLeaders(of: Array(places.keys)) { [places] node, led in
             let repeated = asked.withLock { asked in led.filter { !asked.insert($0).inserted } }
             var answer = try await self.send(pieces, at: led.flatMap { places[$0] ?? [] }[...], to: node)
             // A leader that gave no answer may have stored these, so they count as imported.
-            let uncertain = Set(repeated.flatMap { places[$0] ?? [] })
-            answer.present.removeAll(where: uncertain.contains)
+            let stored = Set(repeated.flatMap { places[$0] ?? [] }).subtracting(existing)
+            answer.present.removeAll(where: stored.contains)
             return answer
         }
         result.present = answers.flatMap(\.present).sorted()
         result.refused = (result.refused + answers.flatMap(\.refused)).sorted { $0.index < $1.index }
         return result
+    }
+
+    /// The indexes of the actors that exist. After a leader is lost, nothing else tells them from those that it imported.
+    private func existing(among paths: [Int: String], at places: [Partition: [Int]]) async throws -> [Int] {
+        try await self.atLeaders(of: Array(places.keys)) { node, led -> [Int] in
+            let indexes = led.flatMap { places[$0] ?? [] }
+            var found: [Int] = []
+            for start in stride(from: 0, to: indexes.count, by: ActorImport.waveMax) {
+                let some = indexes[start...].prefix(ActorImport.waveMax)
+                let answer = try await self.ask(node, .existing(paths: some.compactMap { paths[$0] }))
+                found += zip(some, try JSON.decode([Bool].self, from: answer)).filter(\.1).map(\.0)
+            }
+            return found
+        }.flatMap(\.self)
     }
 
     private func send(_ pieces: [[UInt8]], at indexes: ArraySlice<Int>, to node: NodeID) async throws -> ImportResult {
