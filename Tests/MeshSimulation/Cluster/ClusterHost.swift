@@ -80,6 +80,8 @@ final class ClusterProcess: PausableProcess {
     var programs: [(key: Residences.Key, number: UInt64)] = []
     /// The turns that wait in a program behind the one that it runs.
     var turnsAhead: [Residences.Key: [TurnOrder]] = [:]
+    /// The timer for the actors that wait for a place is set.
+    var isLineArmed = false
     var readingTurns = ReadingTurns()
     var turns: SimulatedTurns
 

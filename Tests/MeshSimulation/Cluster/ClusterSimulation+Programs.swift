@@ -61,6 +61,13 @@ extension ClusterSimulation {
         for (key, _) in process.programs { self.step(.wake, of: key, process) }
     }
 
+    mutating func serveLine(on host: Int, life: UInt32) {
+        guard let process = self.hosts[host].process, process.life == life else { return }
+        guard process.pausedUntil == nil else { return process.held.append(.line(host, life: life)) }
+        process.isLineArmed = false
+        self.changeResidences(of: process) { $0.serveLine(at: $1, into: &$2) }
+    }
+
     private mutating func step(_ input: Residences.Input, of key: Residences.Key, _ process: ClusterProcess) {
         if case .ended = input { process.programs.removeAll { $0.key == key } }
         self.changeResidences(of: process) { $0.step(input, of: key, at: $1, into: &$2) }
@@ -71,6 +78,10 @@ extension ClusterSimulation {
     ) {
         var effects: [Residences.Effect] = []
         change(&process.residences, self.moment(on: process.place).now, &effects)
+        if process.residences.isLineDue, !process.isLineArmed {
+            process.isLineArmed = true
+            self.queue.schedule(.line(process.place, life: process.life), at: self.now + Residences.evictableAfter)
+        }
         for effect in effects {
             switch effect {
             case .start(let key): self.start(key, process)

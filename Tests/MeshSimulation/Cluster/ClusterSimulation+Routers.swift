@@ -104,7 +104,7 @@ extension ClusterSimulation {
         case .drain, .drainIfIdle: self.drained(group, process)
         case .read: break
         case .delivered, .turn, .renewed, .missing, .disowned, .hostGone, .placed, .kindsChanged, .resume, .restart,
-            .watch, .evict, .waiting, .unserved, .workersChanged:
+            .watch, .evict, .waiting, .unserved, .workersChanged, .vacancy:
             break
         }
     }

@@ -25,6 +25,7 @@ public struct ClusterSimulation {
         indirect case message(to: Int, NodeMessage, for: NodeID, from: NodeID)
         indirect case program(Int, life: UInt32, ProgramEvent)
         case look(Int, life: UInt32)
+        case line(Int, life: UInt32)
         case exit(Int, life: UInt32)
         indirect case listening(Listening.Event)
         case arrival
@@ -220,6 +221,7 @@ public struct ClusterSimulation {
             self.receive(message, for: node, from: sender, on: host)
         case .program(let host, let life, let event): self.happened(event, on: host, life: life)
         case .look(let host, let life): self.look(host, life: life)
+        case .line(let host, let life): self.serveLine(on: host, life: life)
         case .exit(let host, let life): self.exit(host, life: life)
         case .listening(let event): self.happened(event)
         case .arrival: self.arrive()

@@ -19,6 +19,8 @@ public enum HostFrame: Hashable, Sendable {
     /// The question was heard; to start a program may take long.
     case starting(ActivationID, ActorPath)
     case placed(ActivationID, ActorPath, PartitionRequest.Placed)
+    /// See `PartitionRequest.vacancy`. It and `Placed.queued` go only to leaders on the host's own node.
+    case vacancy(ActivationID, ActorPath)
     case report(TurnReport)
     case renewed(ActivationID)
     /// The host sends it again with each `check`, until it has the `page`. A node of 0.7.0 cannot read either.
@@ -96,6 +98,10 @@ extension HostFrame {
             writer.write(id)
             writer.write(path)
             writer.write(placed)
+        case .vacancy(let id, let path):
+            writer.write(15 as UInt8)
+            writer.write(id)
+            writer.write(path)
         case .report(let report):
             writer.write(8 as UInt8)
             writer.write(report)
@@ -175,6 +181,9 @@ extension WireWriter {
         case .unstartable(let reason):
             self.write(3 as UInt8)
             self.write(text: clipped(reason, toBytes: limit))
+        case .queued(let reason):
+            self.write(4 as UInt8)
+            self.write(text: clipped(reason, toBytes: limit))
         }
     }
 
@@ -230,6 +239,7 @@ extension WireReader {
         case 7:
             let (id, path) = (try self.activationID(), try self.actorPath())
             return .placed(id, path, try self.placed())
+        case 15: return .vacancy(try self.activationID(), try self.actorPath())
         case 8: return .report(try self.turnReport())
         case 9: return .renewed(try self.activationID())
         case 13: return .read(try self.activationID(), order: try self.read(), try self.turnRead())
@@ -271,6 +281,7 @@ extension WireReader {
         case 1: return .at(try self.host(), because: try self.text(limit: limit))
         case 2: return .nowhere(missing: try self.text(limit: limit))
         case 3: return .unstartable(try self.text(limit: limit))
+        case 4: return .queued(reason: try self.text(limit: limit))
         default: throw WireError(.unknownKind, at: start)
         }
     }

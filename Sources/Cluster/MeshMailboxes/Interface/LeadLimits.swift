@@ -74,7 +74,7 @@ public struct LeadLimits: Sendable {
     public var leaderPause = Duration.milliseconds(50)
     /// Between attempts to find a host or to read what could not be read.
     public var placementPause = Duration.seconds(1)
-    /// An actor that no worker serves is woken when the workers change, so it asks by itself only this often.
+    /// An actor that waits for a worker or for a place on this node is woken, so it asks by itself only this often.
     public var unservedPause = Duration.seconds(300)
     /// So is one whose message no worker can take. It pauses longer after so many tries.
     public var postponed = (quickTries: 15, pause: Duration.seconds(30))

@@ -25,6 +25,8 @@ public enum PartitionRequest: Sendable {
     /// The answer to a `PlacementQuery` if no worker serves the actor. `workersChanged` follows when one does.
     case unserved(ActivationID)
     case workersChanged
+    /// This node has a place for the query that was answered `queued`. The lead asks again, or releases it.
+    indirect case vacancy(ActivationID, ActorPath)
     /// Definitions changed, or members that activations may be placed on.
     case kindsChanged
     /// Messages from another partition's outbox, with a query whether actors here can accept more.
@@ -52,6 +54,8 @@ public enum PartitionRequest: Sendable {
         /// And, if another was its host before, why not there.
         case at(Host, because: String = "")
         case nowhere(missing: String)
+        /// The leader's own node has no place now, and sends `vacancy` when it has one.
+        case queued(reason: String)
         /// What runs its turns could not be started. Waiting will hardly help, so who asks is told at once.
         case unstartable(String)
     }

@@ -187,6 +187,8 @@ final class LeadSlot {
     var isUnstartable = false
     /// Its pause ends when the workers change.
     var isParked = false
+    /// The query that waits in this node's line for a place.
+    @Indirect var queuedAs: ActivationID?
     /// How often in a row no worker could take its message.
     var postponements = 0
     /// Why its turn waits for room in its worker. The lead's capacity does not count that turn.

@@ -15,6 +15,7 @@ extension PartitionLead {
         let id = ActivationID(term: self.term, number: self.questions.number())
         slot.askedKind = slot.kind
         (slot.mustRestart, slot.isParked) = (false, false)
+        slot.queuedAs = nil
         guard slot.kind.isPlaced else {
             return self.load(path, as: id, on: self.host, over: state, in: context, into: &effects)
         }
@@ -46,6 +47,7 @@ extension PartitionLead {
             if !because.isEmpty { self.slots[path]?.endReason = because }
             self.load(path, as: id, on: host, over: state, in: context, into: &effects)
         case .nowhere(let missing): self.stop(path, because: missing, at: context.now)
+        case .queued(let reason): self.queued(path, as: id, because: reason, over: state, in: context)
         case .unstartable(let reason):
             self.stop(path, because: reason, at: context.now)
             self.slots[path]?.isUnstartable = true

@@ -209,6 +209,7 @@ extension PartitionLead {
                     DeliveryAnswer(destination: self.partition, stream: delivery.delivery.stream, verdict: .later),
                     to: route))
         case .drain, .drainIfIdle: effects.put(.drained)
+        case .vacancy(let id, let path): effects.put(.release(id, path, on: self.host))
         // The host sends it again to the leader that takes the turn over.
         case .read: break
         case .turn, .renewed, .missing, .disowned, .hostGone, .placed, .kindsChanged, .delivered, .resume, .restart,

@@ -54,6 +54,9 @@ extension PartitionLead {
             guard let activation = self.slots[path]?.activation, !activation.kind.isMobile else { continue }
             effects.put(.release(activation.id, path, on: activation.host))
         }
+        for path in self.slots.paths(where: { $0.queuedAs != nil }) {
+            if let id = self.slots[path]?.queuedAs { effects.put(.release(id, path, on: self.host)) }
+        }
         self.callers.resign(into: &effects)
         for work in self.entries.works {
             switch work {

@@ -19,7 +19,7 @@ public struct ActorDelay: Hashable, Sendable {
     public var since: Instant?
 }
 
-// Actors that wait: for a worker to attach, for room in their worker, or for the receivers of their messages.
+// Actors that wait: for a worker, for a place for their program, for room in their worker, or for their receivers.
 extension PartitionLead {
     /// The actor has no host to ask. It rests until the workers change.
     mutating func unserved(_ id: ActivationID, over state: PartitionState, in context: LeadContext) {
@@ -53,6 +53,36 @@ extension PartitionLead {
             self.slots[path]?.pausedUntil = nil
             self.ring.add(path, class: 1)
         }
+    }
+
+    /// This node runs as many programs as it may. The actor rests until `vacancy`.
+    mutating func queued(
+        _ path: ActorPath, as id: ActivationID, because reason: String, over state: PartitionState,
+        in context: LeadContext
+    ) {
+        guard let slot = self.slots[path] else { return }
+        slot.phase = .dormant
+        self.capacity.endActivation(waking: &self.ring)
+        self.park(path, because: reason, atMost: self.limits.unservedPause, over: state, in: context)
+        // A change of the workers does not help it.
+        slot.isParked = false
+        slot.queuedAs = id
+    }
+
+    /// Wakes the actor. If it waits no longer, the place goes to the next in line.
+    mutating func vacancy(_ id: ActivationID, for path: ActorPath, at now: Instant, into effects: inout Effects) {
+        if let slot = self.slots[path], case .placing(id, _) = slot.phase {
+            // The vacancy came from another thread, and has overtaken the answer `queued`.
+            self.placements[id] = nil
+            slot.phase = .dormant
+            self.capacity.endActivation(waking: &self.ring)
+        } else if let slot = self.slots[path], slot.queuedAs == id, slot.pausedUntil ?? now > now {
+            slot.queuedAs = nil
+            slot.pausedUntil = now
+        } else {
+            return effects.put(.release(id, path, on: self.host))
+        }
+        self.ring.add(path, class: 1)
     }
 
     /// The host keeps the turn from a busy worker, or has passed it on if there is no reason. Meanwhile the turn does

@@ -126,6 +126,7 @@ public struct PartitionLead: GroupLead {
         case .waiting(let id, let reason): self.waiting(id, because: reason, at: context.now)
         case .unserved(let id): self.unserved(id, over: state, in: context)
         case .workersChanged: self.workersChanged()
+        case .vacancy(let id, let path): self.vacancy(id, for: path, at: context.now, into: &effects)
         case .missing(let id, let order): self.missing(id, order: order, into: &effects)
         case .disowned(let id): self.disowned(id, into: &effects)
         case .hostGone(let host): self.hostGone(host, in: context, into: &effects)
@@ -155,7 +156,7 @@ public struct PartitionLead: GroupLead {
         case .message, .refused, .openSession, .deadLetters, .erase, .repair, .delivery: true
         case .read: false
         case .turn, .renewed, .missing, .disowned, .hostGone, .placed, .kindsChanged, .delivered, .drain, .drainIfIdle,
-            .resume, .restart, .watch, .evict, .waiting, .unserved, .workersChanged:
+            .resume, .restart, .watch, .evict, .waiting, .unserved, .workersChanged, .vacancy:
             false
         }
     }

@@ -182,7 +182,10 @@ public struct ActivationPlacer: Sendable {
             self.granted[node, default: 0] += 1
             effects.append(.tell(id, .at(host, because: self.reason(toLeave: question, for: host)), key.group))
             return
-        case .nowhere(let reason): question.refusals[node] = reason
+        case .queued(let reason) where question.isTiedToLeader:
+            self.questions[key] = nil
+            return effects.append(.tell(id, .queued(reason: "it waits for the leader's node: \(reason)"), key.group))
+        case .nowhere(let reason), .queued(let reason): question.refusals[node] = reason
         case .unstartable(let reason):
             question.refusals[node] = "it cannot be started there: \(reason)"
             question.unstartable = question.unstartable ?? reason

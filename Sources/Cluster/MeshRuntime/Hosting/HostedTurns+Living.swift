@@ -18,6 +18,7 @@ extension HostedTurns {
     func run() async {
         await withDiscardingTaskGroup { group in
             group.addTask { await self.giveUpUnused() }
+            group.addTask { await self.serveLine() }
             for await start in self.starts { group.addTask { await self.live(start) } }
             _ = await self.becameEmpty(within: Self.endGrace)
             group.cancelAll()

@@ -49,6 +49,8 @@ final class HostedTurns: Sendable {
     private let tell: @Sendable (HostFrame, GroupID, NodeID) -> Void
     let starts: AsyncStream<Start>
     private let newStarts: AsyncStream<Start>.Continuation
+    /// Signals that `Residences.isLineDue` holds.
+    private let lineAlarm = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingOldest(1))
 
     init(
         host: Host, kinds: RegisteredKinds, handlers: any ActorHandlers, configuration: RuntimeConfiguration,
@@ -84,11 +86,13 @@ final class HostedTurns: Sendable {
     }
 
     private func change(_ body: (inout Residences, inout [Residences.Effect]) -> Void) {
-        let errands = self.state.withLock { state in
+        let (errands, isLineDue) = self.state.withLock { state in
             var effects: [Residences.Effect] = []
             body(&state.residences, &effects)
-            return self.perform(effects, &state)
+            let errands = self.perform(effects, &state)
+            return (errands, state.residences.isLineDue)
         }
+        if isLineDue { self.lineAlarm.continuation.yield() }
         for errand in errands {
             switch errand {
             case .tell(let frame, let group, let lead): self.tell(frame, group, lead)
@@ -138,6 +142,14 @@ final class HostedTurns: Sendable {
             self.ended(key, HandlerStartError(error.message, hint: error.hint))
         } catch {
             self.ended(key, error as? HandlerStartError ?? HandlerStartError("\(error)"))
+        }
+    }
+
+    /// One timer for all parked actors. It stands still while every program is in a turn.
+    func serveLine() async {
+        for await _ in self.lineAlarm.stream {
+            guard (try? await Task.sleep(for: Residences.evictableAfter)) != nil else { return }
+            self.change { $0.serveLine(at: self.clock().now, into: &$1) }
         }
     }
 

@@ -25,6 +25,7 @@ public enum HostingInput: Sendable {
         case .starting(let id, let path): self = .placer(.starting(id, .init(group: group, path: path), from: node))
         case .placed(let id, let path, let placed):
             self = .placer(.placed(id, placed, .init(group: group, path: path), from: node))
+        case .vacancy(let id, let path): self = .lead(.vacancy(id, path))
         case .report(let report): self = .lead(.turn(report))
         case .renewed(let id): self = .lead(.renewed(id))
         case .waiting(let id, let reason): self = .lead(.waiting(id, reason: reason))

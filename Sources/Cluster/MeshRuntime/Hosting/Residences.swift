@@ -82,6 +82,8 @@ public struct Residences: Sendable {
         var count = 0
         /// Those that can be evicted.
         var idle: Set<Key> = []
+        /// The programs that are being taken down. A pool does not list its own.
+        var ending: Set<Key> = []
         var line = RoomLine()
     }
 
@@ -149,6 +151,8 @@ public struct Residences: Sendable {
     /// After so many turns, or so long, a program that always has something to do gives its room to one that waits.
     private static let turnsPerRoom = 64
     private static let timePerRoom = Duration.seconds(10)
+    /// A program that has been idle for less time may be between two messages, so a parked actor does not evict it.
+    public static let evictableAfter = Duration.milliseconds(100)
     /// That this node is drained is said twice a second for as long as it is so, and nobody says when it is over.
     private static let drainCountsFor = Duration.seconds(3)
     /// Partitions move during a drain: the next leader may ask for the turn that has just ended.
@@ -180,11 +184,15 @@ public struct Residences: Sendable {
             let question = Question(
                 query: query, lead: lead, revision: revision, isMobile: isMobile, pool: pool, idleAfter: idleAfter)
             self.place(question, key, at: now, into: &effects)
+            if pool == nil { self.serveLine(at: now, into: &effects) }
         case .state(let id, let entries): self.arrived(entries, of: id, key)
         case .run(let order, let keys, let lead): self.run(order, keys, key, from: lead, at: now, into: &effects)
         case .check(let id, let number, let lead): self.check(id, number, key, from: lead, into: &effects)
         case .read(let read): self.read(read, key, at: now, into: &effects)
         case .page(let id, let page): self.answered(page, of: id, key, at: now, into: &effects)
+        case .release(let id) where self.residences[key] == nil:
+            self.occupancy[nil]?.line.withdraw(key, query: id)
+            self.serveLine(at: now, into: &effects)
         case .release(let id):
             guard self.residences[key]?.activation == id else { return }
             self.end(key, into: &effects)
@@ -196,7 +204,9 @@ public struct Residences: Sendable {
             guard let residence = self.residences[key], let id = residence.activation else { return }
             effects.append(.tell(.waiting(id, reason: reason), key.group, to: residence.lead))
         case .gone: self.gone(key, at: now, into: &effects)
-        case .ended: self.ended(key, at: now, into: &effects)
+        case .ended:
+            self.ended(key, at: now, into: &effects)
+            self.serveLine(at: now, into: &effects)
         case .wake: self.wake(key, at: now, into: &effects)
         }
         self.noteIdleness(of: key)
@@ -293,7 +303,10 @@ public struct Residences: Sendable {
         var free = capacity - (self.occupancy[pool]?.count ?? 0)
         // An activation in a pool ends at once, so its successor need not wait and ask again.
         if pool != nil, free <= 0, self.evictIdle(of: pool, into: &effects) { free = 1 }
-        guard self.occupancy[pool, default: Occupancy()].line.admits(key, free: free, at: now) else {
+        // No other host could take such an actor, and no frame to its leader can get lost.
+        let parksAs = pool == nil && !question.isMobile && question.lead == self.host.node ? id : nil
+        guard self.occupancy[pool, default: Occupancy()].line.admits(key, free: free, parkingAs: parksAs, at: now)
+        else {
             let reason =
                 free > 0
                 ? "no capacity: the free resources are reserved for actors that asked earlier"
@@ -301,11 +314,32 @@ public struct Residences: Sendable {
                 no capacity: \(capacity) \(pool.map { "\($0) actors" } ?? "programs") run there, which is the \
                 limit
                 """
+            guard parksAs == nil else { return tell(.placed(id, key.path, .queued(reason: reason))) }
             tell(.placed(id, key.path, .nowhere(missing: reason)))
             self.evictIdle(of: pool, into: &effects)
             return
         }
         self.begin(question, key, at: now, into: &effects)
+    }
+
+    /// Whether time alone can give a parked actor a place: a program is idle, or a place is kept for a silent actor.
+    public var isLineDue: Bool {
+        guard let programs = self.occupancy[nil], programs.line.parkedCount > 0, !self.isClosed else { return false }
+        return programs.count < self.configuration.workersMax
+            || !programs.idle.isEmpty && programs.ending.count < programs.line.parkedCount
+    }
+
+    /// Wakes a parked actor for each free place, and ends idle programs for the others.
+    public mutating func serveLine(at now: Instant, into effects: inout [Effect]) {
+        guard self.isLineDue else { return }
+        let free = self.configuration.workersMax - (self.occupancy[nil]?.count ?? 0)
+        while let (key, query) = self.occupancy[nil]?.line.wakeNext(free: free, at: now) {
+            effects.append(.tell(.vacancy(query, key.path), key.group, to: self.host.node))
+        }
+        var lacking = self.occupancy[nil].map { $0.line.parkedCount - $0.ending.count } ?? 0
+        while lacking > 0, self.evictIdle(of: nil, idleFor: Self.evictableAfter, at: now, into: &effects) {
+            lacking -= 1
+        }
     }
 
     private mutating func begin(_ question: Question, _ key: Key, at now: Instant, into effects: inout [Effect]) {
@@ -345,12 +379,14 @@ public struct Residences: Sendable {
     /// Ends the residence that has been idle longest, and returns whether there was one. A pool may be large, so only
     /// a sample of it is compared.
     @discardableResult
-    private mutating func evictIdle(of pool: String?, into effects: inout [Effect]) -> Bool {
+    private mutating func evictIdle(
+        of pool: String?, idleFor time: Duration = .zero, at now: Instant = .distantFuture, into effects: inout [Effect]
+    ) -> Bool {
         let sample = self.occupancy[pool]?.idle.prefix(pool == nil ? .max : Self.evictionSample).compactMap { key in
             self.residences[key].map { (key: key, since: $0.idleSince) }
         }
         let oldest = sample?.min { ($0.since, $0.key.group, $0.key.path) < ($1.since, $1.key.group, $1.key.path) }
-        guard let oldest else { return false }
+        guard let oldest, oldest.since + time <= now else { return false }
         self.end(oldest.key, into: &effects)
         return true
     }
@@ -393,6 +429,7 @@ public struct Residences: Sendable {
         self.residences[key]?.activation = nil
         self.residences[key]?.next = nil
         self.noteIdleness(of: key)
+        if self.residences[key]?.pool == nil { self.occupancy[nil]?.ending.insert(key) }
         effects.append(.end(key))
     }
 
@@ -453,6 +490,7 @@ public struct Residences: Sendable {
     private mutating func ended(_ key: Key, at now: Instant, into effects: inout [Effect]) {
         guard let residence = self.residences.removeValue(forKey: key) else { return }
         self.occupancy[residence.pool]?.count -= 1
+        self.occupancy[residence.pool]?.ending.remove(key)
         self.occupancy[residence.pool]?.idle.remove(key)
         guard let question = residence.question else { return }
         guard !self.isClosed else {

@@ -32,6 +32,7 @@ import Testing
             .placed(Self.id, path("/a"), .at(host, because: "n1 is dead")),
             .placed(Self.id, path("/a"), .nowhere(missing: "room")),
             .placed(Self.id, path("/a"), .unstartable("not there")),
+            .placed(Self.id, path("/a"), .queued(reason: "room")), .vacancy(Self.id, path("/a")),
             .report(TurnReport(Self.id, number: 2, .finished(Self.result))),
             .report(TurnReport(Self.id, number: 2, .failed(.crashed, error))),
             .report(TurnReport(Self.id, number: 2, .wantsCommit)), .report(TurnReport(Self.id, number: 2, .notBegun)),

@@ -47,6 +47,44 @@ struct LeadHostTests {
         #expect(group.queries.count >= 2)
     }
 
+    @Test("an actor in line for a place asks again only at a vacancy", arguments: [true, false])
+    func queued(isOvertaken: Bool) throws {
+        let group = LeadGroup.ready()
+        group.send(1, to: "/placed/a")
+        group.settle()
+        let id = try #require(group.queries.first?.id)
+        if !isOvertaken {
+            group.request(.placed(id, .queued(reason: "no capacity")))
+            group.request(.workersChanged)
+            group.pass(.seconds(60))
+            #expect(group.queries.count == 1)
+            #expect(group.nodes[0].lead.activity(of: path("/placed/a"))?.obstacle == "no capacity")
+        }
+        group.request(.vacancy(id, path("/placed/a")))
+        if isOvertaken { group.request(.placed(id, .queued(reason: "no capacity"))) }
+        group.settle()
+        #expect(group.queries.count == 2 && group.released.isEmpty)
+        group.request(.placed(try #require(group.queries.last?.id), .at(LeadGroup.host(0))))
+        group.settle()
+        #expect(group.hosted.count == 1)
+    }
+
+    @Test("a place in line is given up by a leader that resigns, and for an actor that waits no longer")
+    func leavesLine() throws {
+        let group = LeadGroup.ready(replicas: 2)
+        group.send(1, to: "/placed/a")
+        group.settle()
+        let id = try #require(group.queries.first?.id)
+        group.request(.placed(id, .queued(reason: "no capacity")))
+        let gone = ActivationID(term: id.term, number: id.number + 100)
+        group.request(.vacancy(gone, path("/placed/b")))
+        #expect(group.released == [gone])
+        group.elect(1)
+        #expect(group.released == [gone, id])
+        group.request(.vacancy(gone, path("/placed/b")), on: 0)
+        #expect(group.released == [gone, id, gone])
+    }
+
     @Test("what cannot be started is told at once to who asks, before and after, and tried again")
     func unstartable() throws {
         let group = LeadGroup.ready()

@@ -92,6 +92,13 @@ import Testing
         #expect(mesh.ask().asked == [Self.local])
     }
 
+    @Test("a leader hears that its actor is in line on its own node") func queued() throws {
+        var mesh = try Mesh([Self.member(1)], requires: nil)
+        #expect(mesh.ask().asked == [Self.local])
+        let told = mesh.answer(.queued(reason: "full"), from: 1)
+        #expect(told == [.tell(mesh.id, .queued(reason: "it waits for the leader's node: full"), Self.group)])
+    }
+
     @Test("an actor that requires nothing any more does not wait for the member that it required")
     func relaxed() throws {
         var mesh = try Mesh([Self.member(1), Self.member(2, gpu: true)])

@@ -48,6 +48,24 @@ private struct Node {
         self.step(.started)
     }
 
+    /// For an actor whose leader is on this node.
+    @discardableResult
+    mutating func askHere(_ key: Residences.Key, number: UInt64 = 1, isMobile: Bool = false) -> [Residences.Effect] {
+        let query = PlacementQuery(id: ActivationID(term: 1, number: number), path: key.path)
+        return self.step(.place(query, revision: 0, isMobile: isMobile, from: Self.host.node), of: key)
+    }
+
+    mutating func serveLine(after time: Duration) -> [Residences.Effect] {
+        var effects: [Residences.Effect] = []
+        self.now = self.now + time
+        self.residences.serveLine(at: self.now, into: &effects)
+        return effects
+    }
+
+    static func keys(_ paths: String...) throws -> [Residences.Key] {
+        try paths.map { Residences.Key(group: GroupID(2), path: try ActorPath($0)) }
+    }
+
     static func finished(_ reply: UInt8) -> Residences.TurnEnd { .report(.finished(TurnResult(reply: [reply]))) }
 }
 
@@ -58,6 +76,9 @@ extension [Residences.Effect] {
     fileprivate var leads: [NodeID] { self.compactMap { if case .tell(_, _, let lead) = $0 { lead } else { nil } } }
     fileprivate var orders: [TurnOrder] {
         self.compactMap { if case .turn(_, let order, _) = $0 { order } else { nil } }
+    }
+    fileprivate var woken: [ActorPath] {
+        self.frames.compactMap { if case .vacancy(_, let path) = $0 { path } else { nil } }
     }
     fileprivate var ends: Int { self.count { if case .end = $0 { true } else { false } } }
     fileprivate var starts: Int { self.count { if case .start = $0 { true } else { false } } }
@@ -279,6 +300,77 @@ extension [Residences.Effect] {
         }
         node.step(.ended)
         #expect(node.step(.place(query, revision: 0, from: Node.second), of: other).starts == 1)
+    }
+
+    @Test("actors whose leader is here wait without asking, and are woken in the order in which they came")
+    func parked() throws {
+        var node = try Node(workersMax: 1)
+        node.placed(Self.one)
+        node.step(.run(node.order(Self.one, 1, message: 1), keys: nil, from: Node.first))
+        let keys = try Node.keys("/e", "/c", "/d", "/late")
+        let reason = "no capacity: 1 programs run there, which is the limit"
+        for key in keys.prefix(3) {
+            let queued = HostFrame.placed(ActivationID(term: 1, number: 1), key.path, .queued(reason: reason))
+            #expect(node.askHere(key).frames == [queued])
+        }
+        #expect(!node.residences.isLineDue)
+        #expect(node.serveLine(after: .seconds(200)).isEmpty)
+        // To ask again costs no place in the line.
+        node.askHere(keys[0], number: 2)
+        var running = node.key
+        for key in keys {
+            #expect(node.step(.ended, of: running).woken == [key.path])
+            if key == keys[0] { #expect(node.askHere(keys[3]).starts == 0) }
+            #expect(node.askHere(key, number: 3).starts == 1)
+            node.step(.started, of: key)
+            running = key
+        }
+        #expect(node.step(.ended, of: running).isEmpty)
+    }
+
+    @Test("a vacancy goes to the next in line if it is released or not taken") func vacancyPassedOn() throws {
+        var node = try Node(workersMax: 1)
+        node.placed(Self.one)
+        let keys = try Node.keys("/left", "/released", "/silent", "/last")
+        let id = ActivationID(term: 1, number: 1)
+        for key in keys { node.askHere(key) }
+        #expect(node.step(.release(id), of: keys[0]).isEmpty)
+        #expect(node.step(.ended).woken == [keys[1].path])
+        #expect(node.step(.release(id), of: keys[1]).woken == [keys[2].path])
+        #expect(node.serveLine(after: .seconds(4)).isEmpty && node.residences.isLineDue)
+        #expect(node.serveLine(after: .seconds(1)).woken == [keys[3].path])
+    }
+
+    @Test("a parked actor ends one idle program, but none that is between two messages") func parkedEvicts() throws {
+        var node = try Node(workersMax: 2)
+        let keys = try Node.keys("/c", "/d", "/waits")
+        for key in keys.prefix(2) {
+            node.askHere(key)
+            node.step(.started, of: key)
+            let order = node.order(ActivationID(term: 1, number: 1), 1, message: 1)
+            node.step(.run(order, keys: nil, from: Node.host.node), of: key)
+            node.step(.finished(Node.finished(1), ActorState()), of: key)
+        }
+        #expect(node.askHere(keys[2]).ends == 0 && node.residences.isLineDue)
+        #expect(node.serveLine(after: .milliseconds(100)).ends == 1 && !node.residences.isLineDue)
+        #expect(node.step(.ended, of: keys[0]).woken == [keys[2].path])
+    }
+
+    @Test("an actor that other hosts could take is not parked, and keeps its place before parked ones") func mixedLine()
+        throws
+    {
+        var node = try Node(workersMax: 1)
+        node.placed(Self.one)
+        let keys = try Node.keys("/mobile", "/parked")
+        guard case .placed(_, _, .nowhere)? = node.askHere(keys[0], isMobile: true).frames.first else {
+            Issue.record("it was parked")
+            return
+        }
+        node.askHere(keys[1])
+        #expect(node.step(.ended).isEmpty)
+        #expect(node.askHere(keys[0], number: 2, isMobile: true).starts == 1)
+        node.step(.started, of: keys[0])
+        #expect(node.step(.ended, of: keys[0]).woken == [keys[1].path])
     }
 
     @Test("a pool beyond the node's limit loses its longest idle, but none that has just worked") func beyondLimit()
