@@ -74,6 +74,30 @@ struct TableRowsTests {
         #expect(rows.turn.written("b", in: "notes")?["value"]?["color"]?.string == "blue")
     }
 
+    @Test("equal rows that move one after the other keep their own fields", arguments: [true, false])
+    func twinsInTurn(deletesFirst: Bool) throws {
+        let rows = self.table(of: Note.self)
+        let note = try rows.value(of: ["key": "a", "value": ["text": "same"], "version": "2"])
+        _ = try rows.value(of: ["key": "b", "value": ["text": "same", "color": "red"], "version": "3"])
+        for (old, new) in [("a", "c"), ("b", "d")] {
+            if deletesFirst { try rows.delete(old) }
+            try rows.put(new, note)
+            if !deletesFirst { try rows.delete(old) }
+        }
+        #expect(rows.turn.written("c", in: "notes")?["value"]?["color"]?.string == nil)
+        #expect(rows.turn.written("d", in: "notes")?["value"]?["color"]?.string == "red")
+    }
+
+    @Test("deleted rows with the same id are told apart by their contents") func sharedID() throws {
+        let rows = self.table(of: Item.self)
+        _ = try rows.value(of: ["key": "a", "value": ["id": 1, "text": "x", "color": "red"], "version": "3"])
+        let item = try rows.value(of: ["key": "b", "value": ["id": 1, "text": "y", "color": "blue"], "version": "3"])
+        try rows.delete("a")
+        try rows.delete("b")
+        try rows.put("c", item)
+        #expect(rows.turn.written("c", in: "notes")?["value"]?["color"]?.string == "blue")
+    }
+
     @Test("a move fails if two deleted rows differ only in their unknown fields", arguments: [true, false])
     func twins(isOneKnown: Bool) throws {
         let rows = self.table(of: Note.self)

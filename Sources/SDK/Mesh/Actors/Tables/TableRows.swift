@@ -1,6 +1,5 @@
 internal import MeshAPI
 internal import MeshActors
-internal import Synchronization
 
 /// The rows of one table during one turn. A read sees all earlier turns, and this turn's own writes.
 public struct TableRows<Key: TableKey, Value: Codable & Sendable>: Sendable {
@@ -30,17 +29,21 @@ public struct TableRows<Key: TableKey, Value: Codable & Sendable>: Sendable {
         let removed = self.readRow(at: key)
         self.turn.write(key, nil, in: self.table.name)
         guard let removed else { return }
-        self.turn.removed.withLock { $0[self.table.name, default: []].append(removed) }
-        guard removed.hasUnknownKeys else { return }
         // The turn may have put the value before it deleted the row.
-        let copies = self.turn.writes(in: self.table.name).filter { row in
-            guard let value = row["value"], removed.isOrigin(of: value, fingerprint: value.fingerprint) else {
-                return false
+        let copies = self.turn.withMoves(of: removed.known, in: self.table.name) { moves in
+            moves.removed.append(removed)
+            var copies: [(key: ExactJSON, value: ExactJSON)] = []
+            for key in moves.added.values {
+                guard let value = self.turn.written(key, in: self.table.name)?["value"], removed.isOrigin(of: value),
+                    self.turn.origin(of: key, in: self.table.name) == nil
+                else { continue }
+                copies.append((key, value))
+                if copies.count > 1 { break }
             }
-            return self.turn.origin(of: row["key"] ?? .null, in: self.table.name) == nil
+            return copies
         }
-        guard copies.count <= 1 else { throw self.doubt(about: key) }
-        if let copy = copies.first { try self.write(copy["value"] ?? .null, at: copy["key"] ?? .null) }
+        if copies.count == 1 { try self.write(copies[0].value, at: copies[0].key) }
+        if copies.count > 1, removed.hasUnknownKeys { throw self.doubt(about: key) }
     }
 
     /// The value of a row, or nil if there is none with this key.
@@ -146,40 +149,55 @@ public struct TableRows<Key: TableKey, Value: Codable & Sendable>: Sendable {
     }
 
     private func write(_ json: ExactJSON, at key: ExactJSON) throws {
-        if let source = try self.takeRemoved(json, movedTo: key) {
-            self.turn.setOrigin(source, of: key, in: self.table.name)
+        let name = self.table.name
+        // A row that the turn has read under this key takes precedence.
+        if json.object != nil || json.array != nil, self.turn.origin(of: key, in: name) == nil {
+            let source = try self.turn.withMoves(of: json, in: name) { moves in
+                let source = try self.takeSource(of: json, at: key, from: &moves.removed)
+                moves.added[JSON.encode(key)] = source == nil ? .some(key) : .none
+                return source
+            }
+            if let source { self.turn.setOrigin(source, of: key, in: name) }
         }
-        self.turn.write(key, try self.withUnknownKeys(json, at: key), in: self.table.name)
+        self.turn.write(key, try self.withUnknownKeys(json, at: key), in: name)
     }
 
-    /// The deleted row that this value comes from. A row that the turn has read under this key takes precedence.
-    private func takeRemoved(_ json: ExactJSON, movedTo key: ExactJSON) throws -> TurnRows.Source? {
-        let name = self.table.name
-        return try self.turn.removed.withLock { removed -> TurnRows.Source? in
-            guard let rows = removed[name], self.turn.origin(of: key, in: name) == nil else { return nil }
-            let fingerprint = json.fingerprint
-            let matches = rows.indices.filter { rows[$0].isOrigin(of: json, fingerprint: fingerprint) }
-            guard let first = matches.first, !matches.contains(where: { rows[$0].key.isIdentical(to: key) }) else {
-                return nil
-            }
-            if let foreign = matches.first(where: { rows[$0].hasUnknownKeys }),
-                !matches.allSatisfy({ rows[$0].source.value.isIdentical(to: rows[foreign].source.value) })
-            {
-                throw self.doubt(about: rows[foreign].key)
-            }
-            removed[name]?.remove(at: first)
-            return rows[first].hasUnknownKeys ? rows[first].source : nil
+    /// The origin of a value that comes from a deleted row. A value that takes no unknown keys along is its own origin,
+    /// so that it cannot later pass for the move of an equal row.
+    private func takeSource(of json: ExactJSON, at key: ExactJSON, from rows: inout [RowMoves.Removed]) throws
+        -> TurnRows.Source?
+    {
+        let own = TurnRows.Source(value: json)
+        if let index = rows.firstIndex(where: { $0.key.isIdentical(to: key) && $0.isOrigin(of: json) }) {
+            rows.remove(at: index)
+            return own
         }
+        guard rows.contains(where: \.hasUnknownKeys) else {
+            guard let index = rows.lastIndex(where: { $0.isOrigin(of: json) }) else { return nil }
+            rows.remove(at: index)
+            return own
+        }
+        // Several rows may have the same `id`, and then their contents decide.
+        let candidates = rows.indices.filter { rows[$0].isOrigin(of: json) }
+        let unchanged = candidates.filter { rows[$0].known.isIdentical(to: json) }
+        let matches = unchanged.isEmpty || RowMoves.id(of: json) == nil ? candidates : unchanged
+        guard let first = matches.first else { return nil }
+        if let foreign = matches.first(where: { rows[$0].hasUnknownKeys }),
+            !matches.allSatisfy({ rows[$0].source.value.isIdentical(to: rows[foreign].source.value) })
+        {
+            throw self.doubt(about: rows[foreign].key)
+        }
+        let row = rows.remove(at: first)
+        return row.hasUnknownKeys ? row.source : own
     }
 
     /// Nil unless the turn has read the row, and it is an object or an array.
-    private func readRow(at key: ExactJSON) -> TurnRows.Removed? {
+    private func readRow(at key: ExactJSON) -> RowMoves.Removed? {
         guard let source = self.turn.origin(of: key, in: self.table.name),
             source.value.object != nil || source.value.array != nil, let known = self.known(of: source.value)
         else { return nil }
-        return TurnRows.Removed(
-            key: key, source: source, hasUnknownKeys: source.value.hasKeys(beyond: known), id: known["id"],
-            fingerprint: known.fingerprint)
+        return RowMoves.Removed(
+            key: key, source: source, known: known, hasUnknownKeys: source.value.hasKeys(beyond: known))
     }
 
     private func doubt(about key: ExactJSON) -> AgentError {

@@ -11,22 +11,6 @@ final class TurnRows: Sendable {
         var newerVersion: String?
     }
 
-    /// A row that the turn has read and deleted, and whose value it may put under another key.
-    struct Removed: Sendable {
-        var key: ExactJSON
-        var source: Source
-        var hasUnknownKeys: Bool
-        var id: ExactJSON?
-        /// That of the value without its unknown keys.
-        var fingerprint: Int
-
-        /// A struct has no identity, so it is recognized like an element of an array: by its `id`, or by its contents.
-        func isOrigin(of value: ExactJSON, fingerprint: @autoclosure () -> Int) -> Bool {
-            if let id = self.id, id != .null { return id.isIdentical(to: value["id"]) }
-            return self.fingerprint == fingerprint()
-        }
-    }
-
     let path: String
     /// That of the actor's code, or an empty text.
     let version: String
@@ -37,8 +21,7 @@ final class TurnRows: Sendable {
     /// By table, and by the JSON of the key, since `String` takes two spellings of `é` for one.
     private let pending = Mutex<[String: [[UInt8]: ExactJSON]]>([:])
     private let origins = Mutex<[String: [[UInt8]: Source]]>([:])
-    /// By table. A row leaves the list when its value is put.
-    let removed = Mutex<[String: [Removed]]>([:])
+    private let moves = Mutex<[String: [Int: RowMoves]]>([:])
 
     init(path: String, message: String, version: String, newerVersions: NewerVersions, link: ActivationLink) {
         self.path = path
@@ -63,6 +46,14 @@ final class TurnRows: Sendable {
 
     func setOrigin(_ origin: Source?, of key: ExactJSON, in table: String) {
         self.origins.withLock { $0[table, default: [:]][JSON.encode(key)] = origin }
+    }
+
+    /// The rows that may be moves of this value. They are indexed, since a turn may move thousands of rows.
+    func withMoves<Result: Sendable>(
+        of value: ExactJSON, in table: String, _ body: (inout RowMoves) throws -> Result
+    ) rethrows -> Result {
+        let identity = (RowMoves.id(of: value) ?? value).fingerprint
+        return try self.moves.withLock { try body(&$0[table, default: [:]][identity, default: RowMoves()]) }
     }
 
     /// Nil deletes the row.
