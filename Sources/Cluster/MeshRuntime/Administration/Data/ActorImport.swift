@@ -63,11 +63,7 @@ struct ActorImport {
 
     /// Whether each of these actors exists. Those without a record cost one read for each partition.
     func existence(of paths: [ActorPath]) async throws -> [Bool] {
-        try await withThrowingDiscardingTaskGroup { [node = self.node] group in
-            for partition in Set(paths.map(node.partition(of:))) {
-                group.addTask { try await node.confirmLeadership(of: partition) }
-            }
-        }
+        try await self.node.confirmLeadership(ofAll: Array(Set(paths.map(self.node.partition(of:)))))
         let known = try await self.recorded(among: paths)
         var exists: [Bool] = []
         for path in paths {
