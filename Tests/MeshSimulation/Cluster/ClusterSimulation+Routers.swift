@@ -102,9 +102,10 @@ extension ClusterSimulation {
             let later = DeliveryAnswer(destination: partition, stream: delivery.delivery.stream, verdict: .later)
             self.answer(later, to: route, process, from: host)
         case .drain, .drainIfIdle: self.drained(group, process)
+        case .vacancy(let id, let path): self.send([.release(id, path)], of: group, to: process.id, from: process)
         case .read: break
         case .delivered, .turn, .renewed, .missing, .disowned, .hostGone, .placed, .kindsChanged, .resume, .restart,
-            .watch, .evict, .waiting, .unserved, .workersChanged, .vacancy:
+            .watch, .evict, .waiting, .unserved, .workersChanged:
             break
         }
     }

@@ -187,7 +187,7 @@ final class LeadSlot {
     var isUnstartable = false
     /// Its pause ends when the workers change.
     var isParked = false
-    /// The query that waits in this node's line for a place.
+    /// The query that waits in this node's line for a place, or for which a place is kept.
     @Indirect var queuedAs: ActivationID?
     /// How often in a row no worker could take its message.
     var postponements = 0

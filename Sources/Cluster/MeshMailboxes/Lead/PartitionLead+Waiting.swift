@@ -75,14 +75,18 @@ extension PartitionLead {
             // The vacancy came from another thread, and has overtaken the answer `queued`.
             self.placements[id] = nil
             slot.phase = .dormant
+            slot.queuedAs = id
             self.capacity.endActivation(waking: &self.ring)
         } else if let slot = self.slots[path], slot.queuedAs == id, slot.pausedUntil ?? now > now {
-            slot.queuedAs = nil
             slot.pausedUntil = now
         } else {
             return effects.put(.release(id, path, on: self.host))
         }
         self.ring.add(path, class: 1)
+        guard !self.mayBeginTurns else { return }
+        // During a handover it cannot ask, and the place would stay empty. It asks anew if this leader resumes.
+        self.slots[path]?.queuedAs = nil
+        effects.put(.release(id, path, on: self.host))
     }
 
     /// The host keeps the turn from a busy worker, or has passed it on if there is no reason. Meanwhile the turn does

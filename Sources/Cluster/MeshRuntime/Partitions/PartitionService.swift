@@ -192,6 +192,8 @@ final class PartitionService: ShardService {
                 )
             // So that the end of the handover is told.
             case .drain, .drainIfIdle: self.surroundings.drained(group)
+            case .vacancy(let id, let path):
+                self.surroundings.hosting?.send(.release(id, path), of: group, to: self.local)
             default: break
             }
         }

@@ -85,6 +85,21 @@ struct LeadHostTests {
         #expect(group.released == [gone, id, gone])
     }
 
+    @Test("a leader that drains passes a vacancy on, and its actor asks again if it resumes")
+    func vacancyInDrain() throws {
+        let group = LeadGroup.ready()
+        group.send(1, to: "/placed/a")
+        group.settle()
+        let id = try #require(group.queries.first?.id)
+        group.request(.placed(id, .queued(reason: "no capacity")))
+        group.request(.drain(by: .distantFuture))
+        group.request(.vacancy(id, path("/placed/a")))
+        #expect(group.released == [id] && group.queries.count == 1)
+        group.request(.resume)
+        group.settle()
+        #expect(group.queries.count == 2)
+    }
+
     @Test("what cannot be started is told at once to who asks, before and after, and tried again")
     func unstartable() throws {
         let group = LeadGroup.ready()
