@@ -15,15 +15,36 @@ public struct TableRows<Key: TableKey, Value: Codable & Sendable>: Sendable {
     /// Writes a row, in place of any with this key.
     ///
     /// A row that this turn has read keeps the fields that `Value` does not know, and the mark of a newer version.
-    /// Delete it first to drop them.
+    /// Delete it first to drop them. They also move with the value of a row that the turn reads and deletes, if it is put
+    /// under a key that the turn has not read, and is unchanged or has the same `id`.
     public func put(_ key: Key, _ value: Value) throws {
         let key = try self.json(of: key)
         let json = try ExactJSON(value, as: "a row of '\(self.table.name)'")
-        self.turn.write(key, try self.withUnknownKeys(json, at: key), in: self.table.name)
+        try self.write(json, at: key)
     }
 
     /// Deletes a row, if there is one with this key.
-    public func delete(_ key: Key) throws { self.turn.write(try self.json(of: key), nil, in: self.table.name) }
+    public func delete(_ key: Key) throws {
+        let key = try self.json(of: key)
+        let removed = self.readRow(at: key)
+        self.turn.write(key, nil, in: self.table.name)
+        guard let removed else { return }
+        // The turn may have put the value before it deleted the row.
+        let copies = self.turn.withMoves(of: removed.known, in: self.table.name) { moves in
+            moves.removed.append(removed)
+            var copies: [(key: ExactJSON, value: ExactJSON)] = []
+            for key in moves.added.values {
+                guard let value = self.turn.written(key, in: self.table.name)?["value"], removed.isOrigin(of: value),
+                    self.turn.origin(of: key, in: self.table.name) == nil
+                else { continue }
+                copies.append((key, value))
+                if copies.count > 1 { break }
+            }
+            return copies
+        }
+        if copies.count == 1 { try self.write(copies[0].value, at: copies[0].key) }
+        if copies.count > 1, removed.hasUnknownKeys { throw self.doubt(about: key) }
+    }
 
     /// The value of a row, or nil if there is none with this key.
     public func get(_ key: Key) async throws -> Value? {
@@ -117,10 +138,75 @@ public struct TableRows<Key: TableKey, Value: Codable & Sendable>: Sendable {
             json = try json.migrated { try migrate(&$0, found) }
         }
         let origin = TurnRows.Source(value: json, newerVersion: isNewer ? found : nil)
-        self.turn.setOrigin(origin, of: row["key"] ?? .null, in: self.table.name)
+        let key = row["key"] ?? .null
+        // A new row that the turn reads back may still turn out to have moved there.
+        if self.turn.written(key, in: self.table.name) == nil || self.turn.origin(of: key, in: self.table.name) != nil {
+            self.turn.setOrigin(origin, of: key, in: self.table.name)
+        }
         do { return try convert(json, code: .invalidValue, as: self.name(of: row)) } catch {
             throw AgentError("invalid_state", error.message, hint: "convert it in the table's migrate")
         }
+    }
+
+    private func write(_ json: ExactJSON, at key: ExactJSON) throws {
+        let name = self.table.name
+        // A row that the turn has read under this key takes precedence.
+        if json.object != nil || json.array != nil, self.turn.origin(of: key, in: name) == nil {
+            let source = try self.turn.withMoves(of: json, in: name) { moves in
+                let source = try self.takeSource(of: json, at: key, from: &moves.removed)
+                moves.added[JSON.encode(key)] = source == nil ? .some(key) : .none
+                return source
+            }
+            if let source { self.turn.setOrigin(source, of: key, in: name) }
+        }
+        self.turn.write(key, try self.withUnknownKeys(json, at: key), in: name)
+    }
+
+    /// The origin of a value that comes from a deleted row. A value that takes no unknown keys along is its own origin,
+    /// so that it cannot later pass for the move of an equal row.
+    private func takeSource(of json: ExactJSON, at key: ExactJSON, from rows: inout [RowMoves.Removed]) throws
+        -> TurnRows.Source?
+    {
+        let own = TurnRows.Source(value: json)
+        if let index = rows.firstIndex(where: { $0.key.isIdentical(to: key) && $0.isOrigin(of: json) }) {
+            rows.remove(at: index)
+            return own
+        }
+        guard rows.contains(where: \.hasUnknownKeys) else {
+            guard let index = rows.lastIndex(where: { $0.isOrigin(of: json) }) else { return nil }
+            rows.remove(at: index)
+            return own
+        }
+        // Several rows may have the same `id`, and then their contents decide.
+        let candidates = rows.indices.filter { rows[$0].isOrigin(of: json) }
+        let unchanged = candidates.filter { rows[$0].known.isIdentical(to: json) }
+        let matches = unchanged.isEmpty || RowMoves.id(of: json) == nil ? candidates : unchanged
+        guard let first = matches.first else { return nil }
+        if let foreign = matches.first(where: { rows[$0].hasUnknownKeys }),
+            !matches.allSatisfy({ rows[$0].source.value.isIdentical(to: rows[foreign].source.value) })
+        {
+            throw self.doubt(about: rows[foreign].key)
+        }
+        let row = rows.remove(at: first)
+        return row.hasUnknownKeys ? row.source : own
+    }
+
+    /// Nil unless the turn has read the row, and it is an object or an array.
+    private func readRow(at key: ExactJSON) -> RowMoves.Removed? {
+        guard let source = self.turn.origin(of: key, in: self.table.name),
+            source.value.object != nil || source.value.array != nil, let known = self.known(of: source.value)
+        else { return nil }
+        return RowMoves.Removed(
+            key: key, source: source, known: known, hasUnknownKeys: source.value.hasKeys(beyond: known))
+    }
+
+    private func doubt(about key: ExactJSON) -> AgentError {
+        AgentError(
+            "invalid_state",
+            "\(self.name(of: ["key": key])) has fields that this code does not know, and its value cannot be told "
+                + "from another that the turn moves",
+            hint: "deploy the code that has stored them, delete each row just before you put it, or give values an 'id'"
+        )
     }
 
     private func withUnknownKeys(_ written: ExactJSON, at key: ExactJSON) throws -> ExactJSON {

@@ -21,6 +21,7 @@ final class TurnRows: Sendable {
     /// By table, and by the JSON of the key, since `String` takes two spellings of `é` for one.
     private let pending = Mutex<[String: [[UInt8]: ExactJSON]]>([:])
     private let origins = Mutex<[String: [[UInt8]: Source]]>([:])
+    private let moves = Mutex<[String: [Int: RowMoves]]>([:])
 
     init(path: String, message: String, version: String, newerVersions: NewerVersions, link: ActivationLink) {
         self.path = path
@@ -45,6 +46,14 @@ final class TurnRows: Sendable {
 
     func setOrigin(_ origin: Source?, of key: ExactJSON, in table: String) {
         self.origins.withLock { $0[table, default: [:]][JSON.encode(key)] = origin }
+    }
+
+    /// The rows that may be moves of this value. They are indexed, since a turn may move thousands of rows.
+    func withMoves<Result: Sendable>(
+        of value: ExactJSON, in table: String, _ body: (inout RowMoves) throws -> Result
+    ) rethrows -> Result {
+        let identity = (RowMoves.id(of: value) ?? value).fingerprint
+        return try self.moves.withLock { try body(&$0[table, default: [:]][identity, default: RowMoves()]) }
     }
 
     /// Nil deletes the row.
