@@ -14,3 +14,7 @@ extension NodeConfiguration {
                 + "or set MESHNODE_PLAIN_HTTP=true")
     }
 }
+
+extension HostAndPort {
+    init(_ address: HostPort) { self.init(host: address.host, port: address.port) }
+}

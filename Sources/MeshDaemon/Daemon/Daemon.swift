@@ -485,7 +485,3 @@ func say(_ line: String, to output: Int32 = STDOUT_FILENO) {
 }
 
 private func hexadecimal(_ byte: UInt8) -> String { (byte < 16 ? "0" : "") + String(byte, radix: 16) }
-
-extension HostAndPort {
-    init(_ address: HostPort) { self.init(host: address.host, port: address.port) }
-}
