@@ -1,6 +1,7 @@
 import MeshCore
-import MeshMailboxes
 import MeshRaft
+
+@testable import MeshMailboxes
 
 /// The payload of a log entry, as a leader that lies or is damaged could append it: read and written it is the same, and
 /// every replica makes the same of it, however it was batched.
@@ -9,6 +10,7 @@ import MeshRaft
     var one = FuzzReplica()
     var other = FuzzReplica()
     var entries: [LogEntry] = []
+    storedRecords(bytes)
     while !input.isAtEnd, entries.count < 16 {
         var payload = input.run()
         // Most inputs would end at the version; a newer one is refused before it gets this far.
@@ -30,6 +32,21 @@ import MeshRaft
     let apart = entries.flatMap { other.apply([$0]) }
     require(together == apart, "\(together) in one batch and \(apart) in several")
     require(one.disk == other.disk, "batches leave other bytes")
+}
+
+/// What a replica reads from its disk or from a snapshot.
+private func storedRecords(_ bytes: [UInt8]) {
+    func check<Record: Equatable>(_ decode: ([UInt8]) throws -> Record, _ encode: (Record) -> [UInt8]) {
+        guard let record = try? decode(bytes) else { return }
+        require((try? decode(encode(record))) == record, "\(record) came back as another")
+    }
+    check(ActorRecord.init(decoding:)) { $0.encoded() }
+    check(DeadLetterRecord.init(decoding:)) { $0.encoded() }
+    check(Envelope.init(decoding:)) { $0.encoded() }
+    check(IdempotencyRecord.init(decoding:)) { $0.encoded() }
+    check(PartitionTotals.init(decoding:)) { $0.encoded() }
+    check(PieceIndex.init(decoding:)) { $0.encoded() }
+    check(TimerRecord.init(decoding:)) { $0.encoded() }
 }
 
 /// A replica and its disk.

@@ -111,6 +111,7 @@ private func body(_ kind: PeerFrame.Kind, _ bytes: [UInt8]) {
             let again = try? PartitionListing(decoding: listing.encoded())
             require(again?.encoded() == listing.encoded(), "a listing of partitions came back as another")
         }
+        actorData(bytes)
     case .definitions:
         guard let frame = try? DefinitionsFrame(decoding: bytes) else { return }
         let again = try? DefinitionsFrame(decoding: frame.encoded())
@@ -158,4 +159,20 @@ private func body(_ kind: PeerFrame.Kind, _ bytes: [UInt8]) {
         require((try? RelayFrame(decoding: frame.encoded)) == frame, "\(frame) came back as another")
     case .membership: break
     }
+}
+
+/// A leader's answers with events, states and saved values.
+private func actorData(_ bytes: [UInt8]) {
+    if let page = try? EventPage(decoding: bytes) {
+        require((try? EventPage(decoding: page.encoded())) == page, "\(page) came back as another")
+    }
+    if let news = try? EventNews.decode(bytes) {
+        let again = try? EventNews.decode(EventNews.encode(news))
+        require(again?.elementsEqual(news, by: ==) == true, "\(news) came back as others")
+    }
+    if let listing = try? StateListing(decoding: bytes) {
+        let again = try? StateListing(decoding: listing.encoded())
+        require(again?.encoded() == listing.encoded(), "a listing of states came back as another")
+    }
+    _ = try? Migration.saved(in: [bytes])
 }

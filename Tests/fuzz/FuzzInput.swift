@@ -23,6 +23,14 @@ struct FuzzInput {
 
     mutating func rest() -> [UInt8] { self.take(self.bytes.count) }
 
+    /// What is left, as exactly so many lines. The last one keeps its line feeds.
+    mutating func lines(_ count: Int) -> [[UInt8]] {
+        let lines = self.rest().split(separator: 0x0A, maxSplits: count - 1, omittingEmptySubsequences: false)
+        return lines.map(Array.init) + Array(repeating: [], count: count - lines.count)
+    }
+
+    mutating func texts(_ count: Int) -> [String] { self.lines(count).map { String(decoding: $0, as: UTF8.self) } }
+
     private mutating func take(_ count: Int) -> [UInt8] {
         let start = min(self.offset, self.bytes.count)
         let end = min(start + count, self.bytes.count)

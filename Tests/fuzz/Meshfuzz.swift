@@ -1,4 +1,5 @@
 import Glibc
+import MeshCore
 
 /// One way in from outside: takes any bytes, and ends the process if a property of ours does not hold.
 struct FuzzTarget: Sendable {
@@ -21,6 +22,9 @@ struct FuzzTarget: Sendable {
         FuzzTarget(name: "packs", run: fuzzPacks),
         FuzzTarget(name: "actors", run: fuzzActors),
         FuzzTarget(name: "engines", run: fuzzEngines),
+        FuzzTarget(name: "tables", run: fuzzTables),
+        FuzzTarget(name: "templates", run: fuzzTemplates),
+        FuzzTarget(name: "texts", run: fuzzTexts),
     ]
 
     /// libFuzzer starts itself again with its own arguments, so what to try is told by the environment.
@@ -53,6 +57,8 @@ func testOneInput(_ data: UnsafePointer<UInt8>, _ size: Int) -> CInt {
 func require(_ condition: Bool, _ what: @autoclosure () -> String) {
     if !condition { fatalError(what()) }
 }
+
+func isOneLineOfJSON(_ bytes: [UInt8]) -> Bool { isJSON(bytes) && !bytes.contains(0x0A) }
 
 @main
 enum Meshfuzz {

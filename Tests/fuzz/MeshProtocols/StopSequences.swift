@@ -1,0 +1,1 @@
+../../../Sources/MeshProtocols/OpenAI/StopSequences.swift
