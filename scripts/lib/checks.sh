@@ -1,7 +1,7 @@
-# The steps of scripts/test: their logs, a job beside them, and the report at the end. Sourced after scripts/common.sh.
+# The steps of scripts/test: their logs, jobs beside them, and the report at the end. Sourced after scripts/common.sh.
 
 begin_checks() { # NAME [WHAT_IS_OMITTED]
-    records="$PWD/.build/test-logs/$1" omitted="${2:-}" job="" has_ended="" shows_all=""
+    records="$PWD/.build/test-logs/$1" omitted="${2:-}" jobs_beside=() has_ended="" shows_all=""
     rm -rf "$records"
     mkdir -p "$records"
     touch "$records"/{times,failed}
@@ -46,32 +46,37 @@ timed_step() (
 # require NAME COMMAND...: runs a step that the later ones need, and exits if it fails.
 require() {
     check "$@"
-    ! grep -qxF "$1" "$records/failed" || exit 1
+    ! has_failed "$1" || exit 1
 }
+
+has_failed() { grep -qxF "$1" "$records/failed"; } # NAME
 
 # Starts a function beside the following steps. Its own process group lets `stop_beside` end all of it.
 beside() {
     set -m
-    (set +m && "$@") </dev/null >"$records/beside" 2>&1 &
-    job=$!
+    (set +m && "$@") </dev/null >"$records/beside-${#jobs_beside[@]}" 2>&1 &
+    jobs_beside+=($!)
     set +m
 }
 
+# Waits for the job that was started last.
 wait_beside() { # WHAT
     local status=0
     echo "== waiting for $1; the logs are in $records"
-    wait "$job" || status=1
-    job=""
-    cat "$records/beside"
+    wait "${jobs_beside[-1]}" || status=1
+    unset 'jobs_beside[-1]'
+    cat "$records/beside-${#jobs_beside[@]}"
     return "$status"
 }
 
 # SwiftPM ends its compilers only after SIGINT. A shell that ignores that signal gets SIGTERM.
 stop_beside() {
-    [[ -n "$job" ]] || return 0
-    kill -INT -- "-$job" 2>/dev/null || return 0
-    kill -TERM "$job" 2>/dev/null || true
-    wait "$job" 2>/dev/null || true
+    local job
+    for job in "${jobs_beside[@]}"; do
+        kill -INT -- "-$job" 2>/dev/null || continue
+        kill -TERM "$job" 2>/dev/null || true
+        wait "$job" 2>/dev/null || true
+    done
 }
 
 # Repeats what matters, since the end of the output is what a reader sees and what CI keeps.
