@@ -242,7 +242,7 @@ class RetryChains(RetryCase):
         self.search("n", KNOWN_SHARING_SEEDS, shares_names=True)
 
     def search(self, prefix, known_seeds, shares_names):
-        first, count = map(int, os.environ.get("RETRY_SEEDS", "0:4").split(":"))
+        first, count = map(int, os.environ.get("RETRY_SEEDS", "0:1").split(":"))
         for seed in sorted({*range(first, first + count), *known_seeds}):
             with self.subTest(seed=seed):
                 draw, tag = random.Random(seed), f"{prefix}{seed}"

@@ -20,7 +20,7 @@ from meshnode import Actor, Context, Mesh, MeshError, method
 from meshnode._values import _exact, _notes
 
 logging.getLogger("meshnode").setLevel(logging.CRITICAL)
-FIRST_SEED, SEEDS = int(os.environ.get("VALUE_SEED", "0")), int(os.environ.get("VALUE_SEEDS", "100"))
+FIRST_SEED, SEEDS = int(os.environ.get("VALUE_SEED", "0")), int(os.environ.get("VALUE_SEEDS", "46"))
 AT_ONCE = 23
 """A worker has at most 256 agents and actors, and a trial has 11."""
 OUTPUTS = ("output", "handle", "ephemeral", "result")

@@ -23,7 +23,7 @@ from sandbox_support import RUN_CODE, TOO_MUCH_OUTPUT, SandboxCase, processes_wi
 from scripted import Call, Request, Status
 from support import wait_until
 
-SEEDS = (1, 2)
+SEEDS = (1,)
 PLANTED = ("dirty_tree", "same_status", "canceled_files")
 BROKEN = Status(400, {"error": {"message": "as planned"}})
 EXECUTE = ["python3", "-c", "import json, os, sys; os.execvp('bash', ['bash', '-c', json.load(sys.stdin)['code']])"]

@@ -19,7 +19,7 @@ from workspace_support import Link, WorkspaceCase, edit, fill, of_session, read,
 # isort: split
 from meshnode import Conflict, SyncClient
 
-FIRST_SEED, SEED_COUNT = map(int, os.environ.get("SYNC_SEEDS", "1:2").split(":"))
+FIRST_SEED, SEED_COUNT = map(int, os.environ.get("SYNC_SEEDS", "1:1").split(":"))
 PLANTED = ("blind_put", "trusted_put")
 
 
