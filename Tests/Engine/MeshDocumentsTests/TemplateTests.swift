@@ -156,6 +156,8 @@ import Testing
         ("{% set a = 'x' * 9999 %}{% for i in range(999) %}{{ a }}{% endfor %}", "exceeds 1 MiB"),
         ("{% set a = 'x' * 999999 %}{% for i in range(999) %}{{ a == a }}{% endfor %}", "too many steps"),
         (String(repeating: "{% set n = [n, n] %}", count: 64), "too many steps"),
+        ("{{ range(20000) | map(attribute='a.' * 100000) }}", "too many steps"),
+        ("{{ ('x' * 20000) | join(attribute='0.' * 100000) }}", "too many steps"),
         (String(repeating: "{% set n = [n] %}", count: 200), "nested deeper"),
     ]
 

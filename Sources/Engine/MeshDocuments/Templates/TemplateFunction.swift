@@ -28,6 +28,14 @@ struct TemplateFunction: Sendable {
         do { return try self.body(subject, arguments) } catch { throw error as? AgentError ?? .template("\(error)") }
     }
 
+    /// The work of following the path in `attribute`, which is repeated for each item. A usual path costs nothing.
+    func attributeSteps(_ subject: TemplateValue, _ arguments: [TemplateValue?]) -> Int {
+        guard let path = self.parameters.firstIndex(of: "attribute").flatMap({ arguments[$0]?.string }) else {
+            return 0
+        }
+        return (subject.size ?? subject.string?.utf8.count ?? 0) * (path.utf8.count / 32)
+    }
+
     func exact(if isExact: @escaping Check) -> Self {
         var function = self
         function.isExact = isExact

@@ -146,6 +146,7 @@ struct TemplateRenderer {
             for argument in arguments { values.append(try self.argument(argument)) }
             guard !function.isCheap else { return try function.apply(self.borrowed(subject), values) }
             let value = try self.operand(subject)
+            try self.spend(function.attributeSteps(value, values))
             try self.require(function.isExact(value, values))
             return try self.charged(function.apply(value, values))
         }
