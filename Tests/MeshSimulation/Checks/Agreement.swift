@@ -7,9 +7,21 @@ internal import MeshMembership
 /// Asked at the end of every run, when all faults have been healed for two push/pull intervals, and two push/pull
 /// intervals after a partition healed if nothing else happened meanwhile. A mesh that does not agree at the end gets two
 /// such intervals from the arrival of the last late datagram.
+///
+/// If crashes have split the mesh, each of its `Islands` must agree, and may believe anything of the nodes that run on others.
 enum Agreement {
     static func violation(in simulation: borrowing MembershipSimulation, check name: String) -> Violation? {
-        let running = simulation.truth.runningHosts.filter { simulation.hosts[$0].process?.pausedUntil == nil }
+        for island in Islands(of: simulation).all {
+            if let violation = self.violation(on: island, in: simulation, check: name) { return violation }
+        }
+        return nil
+    }
+
+    static func violation(
+        on island: [Int], in simulation: borrowing MembershipSimulation, check name: String
+    ) -> Violation? {
+        let running = island.filter { simulation.hosts[$0].process?.pausedUntil == nil }
+        let elsewhere = Set(Set(simulation.truth.runningHosts).subtracting(island).map { simulation.hosts[$0].disk.id })
         var own: [NodeID: Member] = [:]
         var hash: UInt64?
         let isLarge = running.count > 256
@@ -25,7 +37,7 @@ enum Agreement {
             hash = hash ?? membership.stateHash
             if isLarge, !isFirst, agrees { continue }
             var alive = 0
-            for member in membership.members {
+            for member in membership.members where !elsewhere.contains(member.description.id) {
                 guard let actual = own[member.description.id] else {
                     guard member.state == .dead || member.state == .left else {
                         return violation(name, simulation, host, member, "which does not run")

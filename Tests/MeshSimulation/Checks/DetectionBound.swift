@@ -10,6 +10,7 @@ internal import MeshMembership
 /// - **hard bound**, each crash: 12 probe intervals, the suspicion's maximum, twice the gossip.
 ///
 /// Both are promises of an undisturbed network; in runs with cuts, pauses or loss the latencies are only reported.
+/// The bounds also need others to probe and gossip, so they do not bind a node that is cut off (see `Islands`).
 public struct DetectionBound: Sendable {
     static let name = "detection within its bound"
 
@@ -55,7 +56,9 @@ public struct DetectionBound: Sendable {
         guard change.to == .dead || change.to == .left,
             let index = self.open.firstIndex(where: { $0.id == change.id && $0.boot.epoch == change.boot.epoch })
         else { return nil }
-        self.open[index].last = now - self.open[index].at
+        if !truth.wasCutOff(host, in: self.period(of: self.open[index])) {
+            self.open[index].last = now - self.open[index].at
+        }
         self.open[index].unaware.remove(host)
         return self.close(index, isHealthyRun: truth.isHealthyRun, at: now)
     }
@@ -69,11 +72,15 @@ public struct DetectionBound: Sendable {
     }
 
     mutating func finish(at now: VirtualTime, truth: borrowing Truth) -> Violation? {
-        for crash in self.open where truth.isHealthyRun && now - crash.at > self.hard {
-            return self.violation(crash, after: now - crash.at, at: now)
+        for var crash in self.open where truth.isHealthyRun && now - crash.at > self.hard {
+            let period = self.period(of: crash)
+            crash.unaware = crash.unaware.filter { !truth.wasCutOff($0, in: period) }
+            if !crash.unaware.isEmpty { return self.violation(crash, after: now - crash.at, at: now) }
         }
         return nil
     }
+
+    private func period(of crash: Crash) -> ClosedRange<VirtualTime> { crash.at...crash.at + self.hard }
 
     private mutating func close(_ index: Int, isHealthyRun: Bool, at now: VirtualTime) -> Violation? {
         let crash = self.open[index]

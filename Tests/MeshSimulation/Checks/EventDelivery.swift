@@ -4,7 +4,8 @@ internal import MeshMembership
 /// No process hears a user event twice, and in a healthy run nobody misses one: what gossip loses, push/pull brings.
 ///
 /// Who must hear it: every process that had been in the mesh for a while when the event was raised and still runs at
-/// the end, if the origin had been there for a while too and outlives the telling.
+/// the end, if the origin had been there for a while too and outlives the telling. Neither may have been cut off
+/// meanwhile (see `Islands`).
 public struct EventDelivery: Sendable {
     static let name = "user events once each"
 
@@ -53,9 +54,10 @@ public struct EventDelivery: Sendable {
             guard let origin = truth.lives[news.key.origin], origin.isRunning,
                 origin.boot.epoch == news.key.bootEpoch, origin.since + Self.settling < news.raisedAt
             else { continue }
-            for host in truth.runningHosts where host != origin.host {
+            let period = news.raisedAt + Self.settling * -1...news.raisedAt + self.spreading
+            for host in truth.runningHosts where host != origin.host && !origin.wasCutOff(in: period) {
                 guard let id = truth.running[host], let life = truth.lives[id],
-                    life.since + Self.settling < news.raisedAt
+                    life.since + Self.settling < news.raisedAt, !life.wasCutOff(in: period)
                 else { continue }
                 self.expected += 1
                 if news.heardBy.contains(ProcessID(host: host, life: life.process)) { continue }

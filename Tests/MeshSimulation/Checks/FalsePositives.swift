@@ -20,7 +20,9 @@ public struct FalsePositives: Sendable {
         guard change.to == .dead, truth.isRunning(change.id, boot: change.boot.epoch),
             let life = truth.lives[change.id]
         else { return nil }
-        guard !truth.impaired.contains(life.host) else {
+        // Across a split, silence is all that either side can observe. The accuser's verdict also reaches others.
+        let sides = [change.id, change.accuser, truth.running[host]].compactMap { $0.flatMap { truth.lives[$0] } }
+        guard !truth.impaired.contains(life.host), !sides.contains(where: { $0.wasCutOff(in: now...now) }) else {
             self.onImpaired += 1
             return nil
         }

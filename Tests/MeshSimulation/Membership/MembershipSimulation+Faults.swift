@@ -78,6 +78,7 @@ extension MembershipSimulation {
             at: self.hosts[host].clock.reading(at: self.now))
         self.hosts[host].process = Process(membership: membership, life: self.hosts[host].lives, boot: boot)
         self.truth.started(disk.id, boot: boot, process: self.hosts[host].lives, on: host, at: self.now)
+        self.noteIslands()
         self.checks.started(disk.id, on: host)
         self.trace.record(self.now.nanoseconds, UInt64(host), 10, disk.bootEpoch)
         if !disk.remembered.isEmpty { self.step(.remember(disk.remembered), on: host) }
@@ -114,6 +115,7 @@ extension MembershipSimulation {
         for input in process.waiting { self.discard(input) }
         self.abandonStreams(of: process, on: host)
         self.truth.stopped(host)
+        self.noteIslands()
         self.checks.stopped(host, at: self.now)
     }
 

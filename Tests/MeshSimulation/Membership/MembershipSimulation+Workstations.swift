@@ -28,6 +28,24 @@ extension MembershipSimulation {
         }
     }
 
+    /// Tells the truth who is cut off, after a process has started or stopped.
+    ///
+    /// A host that has met members gets two push/pull intervals to return, as after any partition. One that has met nobody
+    /// holds no wrong belief, and joins like a newcomer.
+    mutating func noteIslands() {
+        guard self.scenario.workstations > 0 else { return }
+        let mainland = Islands(of: self).mainland
+        for host in self.truth.runningHosts {
+            guard mainland.contains(host) else {
+                self.truth.cutOff(host, at: self.now)
+                continue
+            }
+            let hasMetMembers = self.hosts[host].process?.membership.members.count != 1
+            let healing = hasMetMembers ? self.scenario.configuration.pushPullInterval * 2 : .zero
+            self.truth.reconnect(host, by: self.now + healing)
+        }
+    }
+
     /// As the daemon does, a workstation keeps asking for its seeds while it holds none of them to be alive.
     mutating func stayAcquainted(_ host: Int) {
         guard let process = self.hosts[host].process else { return }

@@ -84,6 +84,7 @@ public struct MembershipSimulation {
 
     public mutating func finish() -> RunReport {
         self.awaitAgreementAfterLateNews()
+        self.awaitLoneVerdicts()
         if self.checks.violation == nil { self.checkEnd() }
         return RunReport(self)
     }
@@ -95,6 +96,27 @@ public struct MembershipSimulation {
             self.now < deadline, Agreement.violation(in: self, check: "agreement") != nil
         {
             self.run(until: deadline)
+        }
+    }
+
+    /// A workstation without a server hears no gossip, so it must probe each member itself. That takes at most two rounds
+    /// (SWIM, 4.3) at the eightfold interval of the worst local health, and then an unconfirmed suspicion.
+    private mutating func awaitLoneVerdicts() {
+        let islands = Islands(of: self).all
+        guard islands.contains(where: { $0.allSatisfy(self.routers.hides) }) else { return }
+        let interval = self.scenario.configuration.probeInterval
+        let deadline = self.scenario.healAt + interval * 8 * 2 * self.scenario.members + self.checks.detection.hard
+        while self.checks.violation == nil, self.now < deadline,
+            Agreement.violation(in: self, check: "agreement") != nil, self.othersAgree(islands)
+        {
+            self.run(until: min(deadline, self.now + interval * 8))
+        }
+    }
+
+    /// Islands with a server get no extra time.
+    private func othersAgree(_ islands: [[Int]]) -> Bool {
+        islands.allSatisfy {
+            $0.allSatisfy(self.routers.hides) || Agreement.violation(on: $0, in: self, check: "agreement") == nil
         }
     }
 

@@ -11,6 +11,10 @@ public struct Truth: Sendable {
         public var since: VirtualTime
         public var isRunning = true
         public var isPaused = false
+        /// The times in which it was cut off from the mainland of `Islands`, each with the time that it has to return.
+        var absences: [Range<VirtualTime>] = []
+
+        func wasCutOff(in period: ClosedRange<VirtualTime>) -> Bool { self.absences.contains { $0.overlaps(period) } }
     }
 
     public private(set) var lives: [NodeID: Life] = [:]
@@ -51,6 +55,24 @@ public struct Truth: Sendable {
     mutating func paused(_ host: Int, _ isPaused: Bool) {
         if let id = self.running[host] { self.lives[id]?.isPaused = isPaused }
         self.disturbances += 1
+    }
+
+    /// Notes that a running host is cut off, unless that is known.
+    mutating func cutOff(_ host: Int, at now: VirtualTime) {
+        guard let id = self.running[host], self.lives[id]?.absences.last?.upperBound != .distantFuture else { return }
+        self.lives[id]?.absences.append(now..<VirtualTime.distantFuture)
+    }
+
+    /// Ends the absence of a running host, if it is cut off.
+    mutating func reconnect(_ host: Int, by deadline: VirtualTime) {
+        guard let id = self.running[host], let last = self.lives[id]?.absences.last, last.upperBound == .distantFuture
+        else { return }
+        self.lives[id]?.absences.removeLast()
+        self.lives[id]?.absences.append(last.lowerBound..<deadline)
+    }
+
+    func wasCutOff(_ host: Int, in period: ClosedRange<VirtualTime>) -> Bool {
+        self.running[host].flatMap { self.lives[$0] }?.wasCutOff(in: period) ?? false
     }
 
     mutating func disturbed() { self.disturbances += 1 }
