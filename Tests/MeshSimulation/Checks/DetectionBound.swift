@@ -19,9 +19,14 @@ public struct DetectionBound: Sendable {
         var boot: Boot
         var host: Int
         var at: VirtualTime
-        /// Live nodes that have not said "dead" yet.
+        /// Live nodes that hold it to be alive or suspect.
         var unaware: Set<Int>
+        /// Live nodes that have not heard of this boot. They owe a verdict only if they still do, since the dead are not
+        /// told to a node that never knew them.
+        var uninformed: Set<Int>
         var last: Duration?
+        /// The place of its latency in `latencies`, which a node that hears of it late can still raise.
+        var place: Int?
     }
 
     public let p99: Duration
@@ -41,10 +46,14 @@ public struct DetectionBound: Sendable {
         self.hard = interval * 12 + minimum * configuration.suspicionMaxMultiplier + gossip * 2
     }
 
-    mutating func killed(_ id: NodeID, boot: Boot, witnesses: [Int], on host: Int, at now: VirtualTime) {
-        let others = Set(witnesses).subtracting([host])
+    /// `believers` are those of the `running` hosts that hold some boot of the node to be alive or suspect.
+    mutating func killed(_ id: NodeID, boot: Boot, running: [Int], believers: [Int], on host: Int, at now: VirtualTime) {
+        let others = Set(running).subtracting([host])
         guard !others.isEmpty else { return }
-        self.open.append(Crash(id: id, boot: boot, host: host, at: now, unaware: others))
+        self.open.append(
+            Crash(
+                id: id, boot: boot, host: host, at: now, unaware: others.intersection(believers),
+                uninformed: others.subtracting(believers)))
     }
 
     /// It came back before everybody knew; what they say of its old life is no detection any more.
@@ -53,19 +62,23 @@ public struct DetectionBound: Sendable {
     mutating func changed(
         _ change: MemberChange, on host: Int, truth: borrowing Truth, at now: VirtualTime
     ) -> Violation? {
-        guard change.to == .dead || change.to == .left,
-            let index = self.open.firstIndex(where: { $0.id == change.id && $0.boot.epoch == change.boot.epoch })
-        else { return nil }
+        guard let index = self.open.firstIndex(where: { $0.id == change.id }) else { return nil }
+        guard change.to == .dead || change.to == .left else {
+            if self.open[index].uninformed.remove(host) != nil { self.open[index].unaware.insert(host) }
+            return nil
+        }
+        guard self.open[index].unaware.remove(host) != nil else { return nil }
+        if change.boot.epoch < self.open[index].boot.epoch { self.open[index].uninformed.insert(host) }
         if !truth.wasCutOff(host, in: self.period(of: self.open[index])) {
             self.open[index].last = now - self.open[index].at
         }
-        self.open[index].unaware.remove(host)
         return self.close(index, isHealthyRun: truth.isHealthyRun, at: now)
     }
 
     mutating func witnessGone(_ host: Int, at now: VirtualTime) -> Violation? {
         for index in self.open.indices.reversed() {
             self.open[index].unaware.remove(host)
+            self.open[index].uninformed.remove(host)
             _ = self.close(index, isHealthyRun: false, at: now)
         }
         return nil
@@ -85,9 +98,14 @@ public struct DetectionBound: Sendable {
     private mutating func close(_ index: Int, isHealthyRun: Bool, at now: VirtualTime) -> Violation? {
         let crash = self.open[index]
         guard crash.unaware.isEmpty else { return nil }
-        self.open.remove(at: index)
+        defer { if crash.uninformed.isEmpty { self.open.remove(at: index) } }
         guard let last = crash.last else { return nil }
-        self.latencies.append(last)
+        if let place = crash.place {
+            self.latencies[place] = last
+        } else {
+            self.open[index].place = self.latencies.count
+            self.latencies.append(last)
+        }
         return isHealthyRun && last > self.hard ? self.violation(crash, after: last, at: now) : nil
     }
 

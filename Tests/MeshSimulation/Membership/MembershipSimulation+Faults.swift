@@ -95,9 +95,10 @@ extension MembershipSimulation {
 
     private mutating func kill(_ host: Int) {
         guard let process = self.hosts[host].process else { return }
+        let (id, running) = (process.membership.local.id, self.truth.runningHosts)
+        let believers = running.filter { [.alive, .suspect].contains(self.hosts[$0].process?.membership.state(of: id)) }
         self.checks.detection.killed(
-            process.membership.local.id, boot: process.boot, witnesses: self.truth.runningHosts, on: host,
-            at: self.now)
+            id, boot: process.boot, running: running, believers: believers, on: host, at: self.now)
         self.stopProcess(on: host)
     }
 
