@@ -32,7 +32,7 @@ extension Membership {
         }
     }
 
-    /// Tells the peers that depend on their stream of a member's new state or incarnation. Only their few stream
+    /// Tells the peers that depend on their stream of a new member, state or incarnation. Only their few stream
     /// peers can reach them, so random gossip would often leave them unaware until the next exchange.
     mutating func tellDependents(about index: Int, into effects: inout Effects) {
         guard self.configuration.reliesOnStreams else { return }

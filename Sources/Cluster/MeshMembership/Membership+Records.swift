@@ -65,6 +65,7 @@ extension Membership {
         self.noteProven(index)
         // History begins with the first change after this: that a member joined can be told from its record.
         self.announce(index, from: nil, cause: .joined, at: now, into: &effects)
+        self.tellDependents(about: index, into: &effects)
         self.spread(index, at: now)
     }
 
