@@ -44,6 +44,8 @@ extension Membership {
         case .streamPing: self.answer(streamPing: try reader.read(), origin, into: &effects)
         case .streamPong: self.streamAnswered(try reader.read(), by: origin, at: now, into: &effects)
         case .witnessRequest:
+            // The asker may need this node as its own witness, and gossip has not brought its record.
+            if origin.index == nil { self.exchange(with: origin.id, at: now, into: &effects) }
             try self.answerWitnessRequest(&reader, from: origin, by: .stream, at: now, into: &effects)
         case .witnessReport: self.witnessReported(try reader.read(), by: origin, at: now)
         case .datagramCount: self.counted(try reader.read(), by: origin)
