@@ -7,6 +7,8 @@ struct MemberDetails: Sendable {
     private(set) var changes: [MemberChange] = []
     var roundTrips = RecentRoundTrips()
     var path = DatagramPath()
+    /// When this node last dialled it for lack of streams.
+    var soughtAt: Instant?
     /// Who said that the member is dead.
     var accuser: NodeID?
 

@@ -36,6 +36,7 @@ extension Membership {
     private mutating func contactDead(at now: Instant, into effects: inout Effects) {
         guard !self.dead.isEmpty, now >= self.deadContactAt else { return }
         self.deadContactAt = now + self.configuration.gossipToDead
+        self.dialDead(into: &effects)
         guard self.random.below(max(1, self.counts.live)) < 2 * self.dead.count else { return }
         for _ in 0..<2 {
             let index = Int(self.dead[self.random.below(self.dead.count)])

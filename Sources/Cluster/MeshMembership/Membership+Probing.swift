@@ -144,6 +144,7 @@ extension Membership {
             self.close(&writer, from: start, to: self.table[helper].endpoint, into: &effects)
         }
         self.streamPing(probe.target, sequence: probe.sequence, into: &effects)
+        self.seekStreams(besides: probe.target, at: now, into: &effects)
         self.probes[place].helpers = self.gossipTargets.count
         self.probes[place].askedOthers = true
         self.probes[place].streamPingedAt = now

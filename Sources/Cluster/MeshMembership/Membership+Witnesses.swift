@@ -77,7 +77,7 @@ extension Membership {
         self.probes[place].dials.nextAt = now + self.scaled(self.configuration.probeTimeout) / 8
     }
 
-    private func mayAsk(_ witness: Int) -> Bool {
+    func mayAsk(_ witness: Int) -> Bool {
         self.table[witness].isLive && !self.table[witness].flags.contains(.outOfReach)
     }
 

@@ -17,6 +17,8 @@ struct OpenStreams: Sendable {
 
     func boot(of id: NodeID) -> Boot? { self.entries[id]?.boot }
 
+    func count(where isCounted: (NodeID) -> Bool) -> Int { self.entries.keys.count(where: isCounted) }
+
     mutating func opened(_ id: NodeID, boot: Boot) {
         guard self.entries[id]?.boot != boot else { return }
         self.entries[id] = Entry(boot: boot)
