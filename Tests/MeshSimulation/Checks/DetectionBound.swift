@@ -47,7 +47,8 @@ public struct DetectionBound: Sendable {
     }
 
     /// `believers` are those of the `running` hosts that hold some boot of the node to be alive or suspect.
-    mutating func killed(_ id: NodeID, boot: Boot, running: [Int], believers: [Int], on host: Int, at now: VirtualTime) {
+    mutating func killed(_ id: NodeID, boot: Boot, running: [Int], believers: [Int], on host: Int, at now: VirtualTime)
+    {
         let others = Set(running).subtracting([host])
         guard !others.isEmpty else { return }
         self.open.append(

@@ -48,7 +48,9 @@ final class Process {
         case ended(ConnectionID, reset: Bool)
         case dialNeighbours
         case join
-        case stayAcquainted
+        case stayAcquainted(after: Duration)
+        /// Dial this seed and exchange with it.
+        case knock(Int)
     }
 
     /// A stream as the process sees it.

@@ -41,7 +41,8 @@ extension MembershipSimulation {
             self.hosts[host].process?.willDialAgain = false
             self.dialNeighbours(of: host)
         case .join: self.join(host)
-        case .stayAcquainted: self.stayAcquainted(host)
+        case .stayAcquainted(let pause): self.stayAcquainted(host, after: pause)
+        case .knock(let seed): self.knock(at: seed, from: host)
         }
     }
 

@@ -84,7 +84,10 @@ extension MembershipSimulation {
         if !disk.remembered.isEmpty { self.step(.remember(disk.remembered), on: host) }
         self.advertise(host)
         if joins || self.routers.hides(host) { self.join(host) }
-        if self.routers.hides(host) { self.stayAcquainted(host) }
+        if self.scenario.workstations > 0, self.scenario.seedDelay == nil {
+            let pause = self.scenario.configuration.probeInterval
+            self.remind(host, .stayAcquainted(after: pause), after: pause)
+        }
     }
 
     private mutating func startWiped(_ host: Int) {
@@ -96,7 +99,9 @@ extension MembershipSimulation {
     private mutating func kill(_ host: Int) {
         guard let process = self.hosts[host].process else { return }
         let (id, running) = (process.membership.local.id, self.truth.runningHosts)
-        let believers = running.filter { [.alive, .suspect].contains(self.hosts[$0].process?.membership.state(of: id)) }
+        let believers = running.filter {
+            [.alive, .suspect].contains(self.hosts[$0].process?.membership.state(of: id))
+        }
         self.checks.detection.killed(
             id, boot: process.boot, running: running, believers: believers, on: host, at: self.now)
         self.stopProcess(on: host)

@@ -62,6 +62,10 @@ extension MembershipSimulation {
         self.remind(host, .join, after: self.scenario.configuration.joinPause(after: attempt))
     }
 
+    mutating func knock(at seed: Int, from host: Int) {
+        _ = self.dial(seed, from: host, peer: nil, purpose: .join)
+    }
+
     mutating func remind(_ host: Int, _ input: Process.Input, after delay: Duration) {
         guard let life = self.hosts[host].process?.life else { return }
         self.queue.schedule(.remind(host, life: life, input), at: self.now + delay)

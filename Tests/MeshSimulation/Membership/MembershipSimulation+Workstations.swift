@@ -35,28 +35,43 @@ extension MembershipSimulation {
     mutating func noteIslands() {
         guard self.scenario.workstations > 0 else { return }
         let mainland = Islands(of: self).mainland
+        let healing = self.scenario.configuration.pushPullInterval * 2
+        let servers = mainland.filter { !self.routers.hides($0) }.map { self.hosts[$0].disk.id }
+        let firstStart = servers.compactMap { self.truth.lives[$0]?.since }.min() ?? self.now
         for host in self.truth.runningHosts {
-            guard mainland.contains(host) else {
+            guard mainland.contains(host), let membership = self.hosts[host].process?.membership else {
                 self.truth.cutOff(host, at: self.now)
                 continue
             }
-            let hasMetMembers = self.hosts[host].process?.membership.members.count != 1
-            let healing = hasMetMembers ? self.scenario.configuration.pushPullInterval * 2 : .zero
-            self.truth.reconnect(host, by: self.now + healing)
+            let hasMetMembers = membership.members.count > 1
+            self.truth.reconnect(host, by: hasMetMembers ? self.now + healing : self.now)
+            // Its last server has gone before it heard that another is back. That one has had only part of the time.
+            let knowsServer = servers.contains { [.alive, .suspect].contains(membership.state(of: $0)) }
+            if hasMetMembers, !knowsServer, self.now < firstStart + healing {
+                self.truth.cutOff(host, at: self.now)
+                self.truth.reconnect(host, by: firstStart + healing)
+            }
         }
     }
 
-    /// As the daemon does, a workstation keeps asking for its seeds while it holds none of them to be alive.
-    mutating func stayAcquainted(_ host: Int) {
+    /// As `MeshNetwork.stayAcquainted` does, a node that has joined dials each seed at whose address it knows no live member.
+    /// The pause between two rounds doubles from a probe interval to a push/pull interval.
+    mutating func stayAcquainted(_ host: Int, after pause: Duration) {
         guard let process = self.hosts[host].process else { return }
-        let knowsSeed = self.truth.running.prefix(Scenario.seedHosts).contains { id in
-            id.flatMap { process.membership.state(of: $0) } == .alive
+        let configuration = self.scenario.configuration
+        guard process.hasJoined || process.joinAttempts == 0 else {
+            return self.remind(host, .stayAcquainted(after: pause), after: pause)
         }
-        if !knowsSeed, process.hasJoined {
-            process.hasJoined = false
-            self.join(host)
+        let live = process.membership.members.filter { $0.state == .alive || $0.state == .suspect }
+        var elapsed = Duration.zero
+        for seed in 0..<Scenario.seedHosts
+        where seed != host && !live.contains(where: { $0.description.endpoint == Host.endpoint(of: seed) }) {
+            self.remind(host, .knock(seed), after: elapsed)
+            // The daemon dials one after the other, so a silent seed delays the rest.
+            if !self.hosts[seed].isPowered { elapsed += SimulatedStreams.connectTimeout }
         }
-        self.remind(host, .stayAcquainted, after: self.scenario.configuration.pushPullInterval)
+        let next = min(pause * 2, configuration.pushPullInterval)
+        self.remind(host, .stayAcquainted(after: next), after: elapsed + next)
     }
 
     /// The planted bug `staleWitness`: a stream ping to a workstation that is gone is answered in its name.

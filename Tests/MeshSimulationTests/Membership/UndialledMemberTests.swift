@@ -64,6 +64,38 @@ struct UndialledMemberTests {
         #expect(hidden <= dialled + .seconds(1))
     }
 
+    /// The faults of this seed kill all three servers.
+    @Test("may call each other dead once no server is left, but must still find the servers dead")
+    func noServer() {
+        let report = self.run(140) { ($0.workstations, $0.crashes) = (9, 4) }
+        #expect(report.violation == nil)
+        #expect(report.falsePositives.onImpaired > 0)
+        let planted = self.run(140) {
+            ($0.workstations, $0.crashes, $0.hardEvidence, $0.mutation) = (9, 4, false, .endlessSuspicion)
+        }
+        #expect(planted.violation != nil)
+    }
+
+    /// In these runs, a member is killed while others have restarted and do not know it.
+    @Test("need no verdict from a node that never heard of them", arguments: [3, 4, 20] as [UInt64])
+    func neverHeardOf(seed: UInt64) {
+        let report = self.run(seed) {
+            ($0.members, $0.workstations, $0.crashes) = (8, 5, 3)
+            $0.faults = .only([.crash, .power, .massrestart, .leave, .wipe, .drift, .join, .news])
+        }
+        #expect(report.violation == nil)
+    }
+
+    /// In 1578 its seed knows nobody yet and is killed. In 1046 its last server dies just after another has returned.
+    @Test("find another server after a mass restart", arguments: [1046, 1578] as [UInt64])
+    func anotherServer(seed: UInt64) {
+        let report = self.run(seed) {
+            ($0.members, $0.workstations, $0.crashes) = (8, 4, 3)
+            $0.faults = .only([.crash, .power, .massrestart, .leave, .wipe, .drift, .join, .news])
+        }
+        #expect(report.violation == nil)
+    }
+
     @Test("are suspected if no witness is asked, and the check finds that")
     func unusedStreams() {
         #expect(self.run(1) { $0.mutation = .unusedStreams }.violation?.check == MembershipSimulation.workstationCheck)
