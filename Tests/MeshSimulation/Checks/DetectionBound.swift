@@ -10,6 +10,7 @@ internal import MeshMembership
 /// - **hard bound**, each crash: 12 probe intervals, the suspicion's maximum, twice the gossip.
 ///
 /// Both are promises of an undisturbed network; in runs with cuts, pauses or loss the latencies are only reported.
+/// The bounds also need others to probe and gossip, so they do not bind a node that is cut off (see `Islands`).
 public struct DetectionBound: Sendable {
     static let name = "detection within its bound"
 
@@ -18,9 +19,14 @@ public struct DetectionBound: Sendable {
         var boot: Boot
         var host: Int
         var at: VirtualTime
-        /// Live nodes that have not said "dead" yet.
+        /// Live nodes that hold it to be alive or suspect.
         var unaware: Set<Int>
+        /// Live nodes that have not heard of this boot. They owe a verdict only if they still do, since the dead are not
+        /// told to a node that never knew them.
+        var uninformed: Set<Int>
         var last: Duration?
+        /// The place of its latency in `latencies`, which a node that hears of it late can still raise.
+        var place: Int?
     }
 
     public let p99: Duration
@@ -40,10 +46,15 @@ public struct DetectionBound: Sendable {
         self.hard = interval * 12 + minimum * configuration.suspicionMaxMultiplier + gossip * 2
     }
 
-    mutating func killed(_ id: NodeID, boot: Boot, witnesses: [Int], on host: Int, at now: VirtualTime) {
-        let others = Set(witnesses).subtracting([host])
+    /// `believers` are those of the `running` hosts that hold some boot of the node to be alive or suspect.
+    mutating func killed(_ id: NodeID, boot: Boot, running: [Int], believers: [Int], on host: Int, at now: VirtualTime)
+    {
+        let others = Set(running).subtracting([host])
         guard !others.isEmpty else { return }
-        self.open.append(Crash(id: id, boot: boot, host: host, at: now, unaware: others))
+        self.open.append(
+            Crash(
+                id: id, boot: boot, host: host, at: now, unaware: others.intersection(believers),
+                uninformed: others.subtracting(believers)))
     }
 
     /// It came back before everybody knew; what they say of its old life is no detection any more.
@@ -52,35 +63,50 @@ public struct DetectionBound: Sendable {
     mutating func changed(
         _ change: MemberChange, on host: Int, truth: borrowing Truth, at now: VirtualTime
     ) -> Violation? {
-        guard change.to == .dead || change.to == .left,
-            let index = self.open.firstIndex(where: { $0.id == change.id && $0.boot.epoch == change.boot.epoch })
-        else { return nil }
-        self.open[index].last = now - self.open[index].at
-        self.open[index].unaware.remove(host)
+        guard let index = self.open.firstIndex(where: { $0.id == change.id }) else { return nil }
+        guard change.to == .dead || change.to == .left else {
+            if self.open[index].uninformed.remove(host) != nil { self.open[index].unaware.insert(host) }
+            return nil
+        }
+        guard self.open[index].unaware.remove(host) != nil else { return nil }
+        if change.boot.epoch < self.open[index].boot.epoch { self.open[index].uninformed.insert(host) }
+        if !truth.wasCutOff(host, in: self.period(of: self.open[index])) {
+            self.open[index].last = now - self.open[index].at
+        }
         return self.close(index, isHealthyRun: truth.isHealthyRun, at: now)
     }
 
     mutating func witnessGone(_ host: Int, at now: VirtualTime) -> Violation? {
         for index in self.open.indices.reversed() {
             self.open[index].unaware.remove(host)
+            self.open[index].uninformed.remove(host)
             _ = self.close(index, isHealthyRun: false, at: now)
         }
         return nil
     }
 
     mutating func finish(at now: VirtualTime, truth: borrowing Truth) -> Violation? {
-        for crash in self.open where truth.isHealthyRun && now - crash.at > self.hard {
-            return self.violation(crash, after: now - crash.at, at: now)
+        for var crash in self.open where truth.isHealthyRun && now - crash.at > self.hard {
+            let period = self.period(of: crash)
+            crash.unaware = crash.unaware.filter { !truth.wasCutOff($0, in: period) }
+            if !crash.unaware.isEmpty { return self.violation(crash, after: now - crash.at, at: now) }
         }
         return nil
     }
 
+    private func period(of crash: Crash) -> ClosedRange<VirtualTime> { crash.at...crash.at + self.hard }
+
     private mutating func close(_ index: Int, isHealthyRun: Bool, at now: VirtualTime) -> Violation? {
         let crash = self.open[index]
         guard crash.unaware.isEmpty else { return nil }
-        self.open.remove(at: index)
+        defer { if crash.uninformed.isEmpty { self.open.remove(at: index) } }
         guard let last = crash.last else { return nil }
-        self.latencies.append(last)
+        if let place = crash.place {
+            self.latencies[place] = last
+        } else {
+            self.open[index].place = self.latencies.count
+            self.latencies.append(last)
+        }
         return isHealthyRun && last > self.hard ? self.violation(crash, after: last, at: now) : nil
     }
 

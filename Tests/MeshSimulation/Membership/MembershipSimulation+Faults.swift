@@ -78,12 +78,16 @@ extension MembershipSimulation {
             at: self.hosts[host].clock.reading(at: self.now))
         self.hosts[host].process = Process(membership: membership, life: self.hosts[host].lives, boot: boot)
         self.truth.started(disk.id, boot: boot, process: self.hosts[host].lives, on: host, at: self.now)
+        self.noteIslands()
         self.checks.started(disk.id, on: host)
         self.trace.record(self.now.nanoseconds, UInt64(host), 10, disk.bootEpoch)
         if !disk.remembered.isEmpty { self.step(.remember(disk.remembered), on: host) }
         self.advertise(host)
         if joins || self.routers.hides(host) { self.join(host) }
-        if self.routers.hides(host) { self.stayAcquainted(host) }
+        if self.scenario.workstations > 0, self.scenario.seedDelay == nil {
+            let pause = self.scenario.configuration.probeInterval
+            self.remind(host, .stayAcquainted(after: pause), after: pause)
+        }
     }
 
     private mutating func startWiped(_ host: Int) {
@@ -94,9 +98,12 @@ extension MembershipSimulation {
 
     private mutating func kill(_ host: Int) {
         guard let process = self.hosts[host].process else { return }
+        let (id, running) = (process.membership.local.id, self.truth.runningHosts)
+        let believers = running.filter {
+            [.alive, .suspect].contains(self.hosts[$0].process?.membership.state(of: id))
+        }
         self.checks.detection.killed(
-            process.membership.local.id, boot: process.boot, witnesses: self.truth.runningHosts, on: host,
-            at: self.now)
+            id, boot: process.boot, running: running, believers: believers, on: host, at: self.now)
         self.stopProcess(on: host)
     }
 
@@ -114,6 +121,7 @@ extension MembershipSimulation {
         for input in process.waiting { self.discard(input) }
         self.abandonStreams(of: process, on: host)
         self.truth.stopped(host)
+        self.noteIslands()
         self.checks.stopped(host, at: self.now)
     }
 
