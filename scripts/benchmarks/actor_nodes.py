@@ -72,6 +72,11 @@ class MethodCounters(MeshCounters):
         return int(record["value"])
 
 
+def expect(what: str, found: object, wanted: object) -> None:
+    if found != wanted:
+        raise Failure(f"{what}: {found!r:.200}, not {wanted!r:.200}")
+
+
 async def export(node: Node, prefix: str) -> list[dict[str, Any]]:
     result = await asyncio.to_thread(node.command, "state", "export", "--prefix", prefix, timeout=EXPORT_SECONDS)
     if result.returncode != 0:
@@ -85,7 +90,12 @@ def start_worker(language: str, node: Node, program: str = "actor_counters") -> 
         command = [sys.executable, str(Path(__file__).with_name(f"{program}.py"))]
     else:
         command = [f"{os.environ['MESHNODE_TYPESCRIPT']}/bin/node", str(Path(__file__).with_name(f"{program}.ts"))]
+    return spawn_worker(language, node, command)
+
+
+def spawn_worker(language: str, node: Node, command: Sequence[str], **variables: str) -> int:
     place = {"MESHNODE_NODE": node.addresses["http"], "MESHNODE_DATA": str(node.data), MARK: str(node.mesh.folder)}
+    place |= variables
     with (output := node.mesh.folder / f"{language}.out").open("wb") as file:
         worker = Spawned(subprocess.Popen(command, stdout=file, stderr=file, env=os.environ | place), output)
     node.mesh.spawned.append(worker)

@@ -43,6 +43,7 @@ PARTS = {
         programs=("pg_config",),
     ),
     "tables": Part("the tables of actors, beside PostgreSQL", "tables", "--quick", programs=("pg_config",)),
+    "interfaces": Part("common operations through each interface, at two sizes", "interfaces", "--quick"),
     "listeners": Part("connections that listen to actors, beside aiohttp", "listeners", "--quick"),
     "failover": Part(
         "the pause of actors after a fault", "failover --trials 6", "--trials 1 --kinds kill", needs_root=True

@@ -13,17 +13,12 @@ from pathlib import Path
 import asyncpg
 
 from actor_loads import CALLERS
-from actor_nodes import EXPORT_SECONDS, start_worker
+from actor_nodes import EXPORT_SECONDS, expect, start_worker
 from meshlocal import Failure, Node
 from meshnode import ActorCall, AgentMesh
 from table_actors import PythonSmall
 
 TEXT = "x" * 100
-
-
-def expect(what: str, found: object, wanted: object) -> None:
-    if found != wanted:
-        raise Failure(f"{what}: {found!r:.200}, not {wanted!r:.200}")
 
 
 class Logs(ABC):

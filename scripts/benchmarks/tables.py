@@ -32,14 +32,14 @@ from collections.abc import Awaitable, Callable, Sequence
 import asyncpg
 
 from actor_loads import CALLERS
-from actor_nodes import LANGUAGES
+from actor_nodes import LANGUAGES, expect
 from actor_sizes import kibibytes
 from actor_table import Row, render
 from agents import start_nodes
 from meshlocal import PATIENCE, Failure, Mesh
 from meshnode import AgentMesh, MeshError
 from peer_servers import postgres
-from table_systems import Logs, MeshLogs, PostgresLogs, expect
+from table_systems import Logs, MeshLogs, PostgresLogs
 from targets import exit_status
 
 PARTS = ["rows", "hot", "restart", "bulk"]

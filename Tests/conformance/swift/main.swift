@@ -42,6 +42,10 @@ if let plan = environment["PLAN"] {
     FileHandle.standardOutput.write(try JSONEncoder().encode(await calls.follow()))
     exit(0)
 }
+if environment["TIMED"] == "client" {
+    try await TimedOperations(client: NodeClient()).serve()
+    exit(0)
+}
 let file = try environment["AGENTS"].map { try Data(contentsOf: URL(fileURLWithPath: $0)) }
 let definitions = try file.map { try JSONDecoder().decode([JSONValue].self, from: $0) } ?? []
 // In Swift, a policy belongs to a worker and not to an agent.
@@ -61,6 +65,7 @@ if environment["SHOP"] != nil {
 
 if environment["DESK"] != nil { workers.append(MeshWorker(agents: [survey], actors: [Desk()])) }
 if environment["PROBES"] != nil { workers.append(MeshWorker(actors: [Probe()])) }
+if environment["TIMED"] == "worker" { workers.append(TimedOperations.worker) }
 
 if ProcessInfo.processInfo.arguments.contains("--check") {
     var status: Int32 = 0
