@@ -1,6 +1,7 @@
 import MeshAPI
-import MeshDocuments
 import Testing
+
+@testable import MeshDocuments
 
 @Suite struct JSONSchemaTests {
     /// A schema, a valid value, an invalid one, and the pointer and keyword of its violation.
@@ -72,6 +73,37 @@ import Testing
     @Test("at most 20 violations are listed")
     func many() throws {
         #expect(try JSONSchema(["items": false]).violations(in: .array(.init(repeating: 1, count: 99))).count == 20)
+    }
+
+    @Test("violations name their own places after many valid items, in the order of the names")
+    func places() throws {
+        let schema = try decode(
+            JSONSchema.self,
+            """
+            items: {$ref: '#/$defs/order'}
+            $defs:
+              order:
+                required: [id]
+                properties: {id: {type: integer}, a~b: {anyOf: [{type: string}, {items: {type: 'null'}}]}}
+            """)
+        let valid = [JSONValue](repeating: ["id": 1, "a~b": [.null]], count: 100)
+        let invalid = try JSON.decode([JSONValue].self, from: #"[{"id": 1.5, "a~b": [null, 2.0]}, {}]"#.utf8)
+        #expect(
+            schema.violations(in: .array(valid + invalid)) == [
+                "/100/a~0b: matches no alternative: /100/a~0b: must be string, not array (type); "
+                    + "/100/a~0b/1: must be null, not integer (type) (anyOf)",
+                "/100/id: must be integer, not number (type)", "/101/id: is missing (required)",
+            ])
+    }
+
+    @Test("a part of a schema is read once, however many values it applies to")
+    func readOnce() throws {
+        let root = SchemaNode(["anyOf": [["$ref": "#/$defs/a"]], "$defs": ["a": ["properties": ["é": true]]]])
+        let target = try #require(root.target(of: "#/$defs/a"))
+        #expect(root.target(of: "#/$defs/a") === target)
+        #expect(try #require(root["anyOf"]?.elements.first) === root["anyOf"]?.elements.first)
+        #expect(try #require(target.properties?["é"]) === target.properties?["é"])
+        #expect(target.properties?["e\u{301}"] == nil)
     }
 
     @Test("the shorthand stands for an object, and a real schema stays as it is")
