@@ -2,11 +2,14 @@
 
 import asyncio
 import contextlib
+import json
 from collections.abc import AsyncIterator, Awaitable, Callable
+from urllib.parse import parse_qsl, urlsplit
 
 import pytest
 
 from meshnode import AgentDied, ConnectionFailed, MeshTimeout
+from meshnode._client._pages import listed
 from meshnode._client._runs import Run
 from meshnode._network import _pool
 from meshnode._network._address import Address
@@ -164,3 +167,23 @@ async def test_after_a_timeout_the_next_request_goes_to_another_node() -> None:
             assert (await transport.request("GET", "/a")).body == b"hello"
         finally:
             await transport.close()
+
+
+@pytest.mark.parametrize(
+    ("count", "length", "limits"), [(1200, 10, [None, 200, 500, 500]), (120, 100_000, [None, 50, 50])]
+)
+async def test_the_pages_of_a_listing_grow_unless_its_items_are_large(
+    count: int, length: int, limits: list[int | None]
+) -> None:
+    items, asked = [str(number).ljust(length) for number in range(count)], []
+
+    async def answer(request: bytes, writer: asyncio.StreamWriter) -> None:
+        query = {name: int(value) for name, value in parse_qsl(urlsplit(request.split()[1].decode()).query)}
+        asked.append(query.get("limit"))
+        end = (start := query.get("after", 0)) + query.get("limit", 50)
+        body = json.dumps({"items": items[start:end], "next": str(end) if end < count else None}).encode()
+        writer.write(OK + b"content-length: %d\r\n\r\n" % len(body) + body)
+
+    async with serving(answer) as (transport, _):
+        assert [item async for item in listed(transport, "/v1/items", "items", {}, limit_max=500)] == items
+    assert asked == limits

@@ -15,6 +15,7 @@ from .._network._http import Transport, segment
 from .._recording import recorded
 from .._values import _json
 from .._values._targets import Target, agent_name
+from ._pages import listed
 from ._runs import RunInfo
 
 if TYPE_CHECKING:
@@ -89,13 +90,10 @@ class Operations:
         With `brief` the node need not read their journals: the runs have no steps, and their input, output and error
         message are cut to 200 characters.
         """
-        query, after = _query(filters) | ({"brief": "true"} if brief else {}), None
-        while True:
-            page = await self._transport.get("/v1/runs", **query, after=after)
-            for run in page["runs"]:
+        query = _query(filters) | ({"brief": "true"} if brief else {})
+        async with contextlib.aclosing(listed(self._transport, "/v1/runs", "runs", query, limit_max=500)) as runs:
+            async for run in runs:
                 yield RunInfo.model_validate(run)
-            if (after := page.get("next")) is None:
-                return
 
     async def cancel_runs(
         self, *, dry_run: bool = False, progress: Progress | None = None, **filters: Unpack[RunFilters]

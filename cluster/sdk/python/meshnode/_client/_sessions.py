@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import AsyncGenerator
 from datetime import datetime
 from typing import Any, Literal
@@ -13,6 +14,7 @@ from .._values import _json
 from .._values._targets import Target, agent_name
 from .._values._usage import Usage
 from ._bases import Base, BaseInfo
+from ._pages import listed
 from ._workspaces import Workspace
 
 _DELETE_SECONDS = 300
@@ -93,13 +95,11 @@ class Sessions:
 
         `q` is a part of the name or the title.
         """
-        name, after = None if agent is None else agent_name(agent), None
-        while True:
-            page = await self._transport.get("/v1/sessions", agent=name, user=user, q=q, owner=owner, after=after)
-            for each in page["sessions"]:
+        query = {"agent": None if agent is None else agent_name(agent), "user": user, "q": q, "owner": owner}
+        entries = listed(self._transport, "/v1/sessions", "sessions", query, limit_max=1000)
+        async with contextlib.aclosing(entries):
+            async for each in entries:
                 yield SessionEntry.model_validate(each)
-            if (after := page.get("next")) is None:
-                return
 
     async def get_session(self, agent: Target, session: str, *, owner: str | None = None) -> SessionInfo:
         """Reads a conversation: `(await mesh.get_session("support", "ann")).messages`."""

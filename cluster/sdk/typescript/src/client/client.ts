@@ -15,6 +15,7 @@ import { base64Of } from "./bytes.ts";
 import { Deadline, type WaitOptions } from "./deadline.ts";
 import { currentRecorder, currentStep, derivedKey, idempotencyKey, recorded, refuseInTurn } from "./keys.ts";
 import { KVStore } from "./kv.ts";
+import { listed } from "./pages.ts";
 import { KeyPrefixes } from "./prefixes.ts";
 import {
   chunksOf,
@@ -297,13 +298,12 @@ export class Client {
       if (value === undefined) continue;
       query.push(`${name}=${encodeURIComponent(value instanceof Date ? value.toISOString() : value)}`);
     }
-    for (let after: string[] | undefined = []; after; ) {
-      const path: string = `/v1/runs?${[...query, ...after].join("&")}`;
+    yield* listed("runs", 500, (place) => {
+      const page = Object.entries(place).map(([name, value]) => `${name}=${encodeURIComponent(value)}`);
+      const path = `/v1/runs?${[...query, ...page].join("&")}`;
       const deadline = new Deadline("the list of runs", { signal, timeoutMs });
-      const page = await this.#transport.json<{ runs: RunInfo[]; next: string | null }>({ path }, deadline);
-      yield* page.runs;
-      after = page.next === null ? undefined : [`after=${encodeURIComponent(page.next)}`];
-    }
+      return this.#transport.json<{ runs: RunInfo[]; next: string | null }>({ path }, deadline);
+    });
   }
 
   /** A handle to a conversation. It makes no request. With `owner`, an admin reaches that of another caller. */
@@ -343,14 +343,11 @@ export class Client {
   async *sessions(filter: SessionFilter & WaitOptions = {}): AsyncGenerator<SessionEntry> {
     checkOptions(filter, `agent owner user q ${WAITING}`, "sessions");
     const { signal, timeoutMs, agent, ...others } = filter;
-    let after: string | undefined;
-    do {
-      const path = withQuery("/v1/sessions", { ...others, agent: agent && nameOf(agent), after });
+    yield* listed("sessions", 1000, (place) => {
+      const path = withQuery("/v1/sessions", { ...others, agent: agent && nameOf(agent), ...place });
       const deadline = new Deadline("the list of sessions", { signal, timeoutMs });
-      const page = await this.#transport.json<{ sessions: SessionEntry[]; next: string | null }>({ path }, deadline);
-      yield* page.sessions;
-      after = page.next ?? undefined;
-    } while (after);
+      return this.#transport.json<{ sessions: SessionEntry[]; next: string | null }>({ path }, deadline);
+    });
   }
 
   /** The agents that this client may call, with their schemas. */
