@@ -19,7 +19,9 @@ extension Sessions {
             throw MeshError(.invalidArgument, "'after' is not a cursor", hint: "pass the 'next' of the previous page")
         }
         _ = try self.service.viewing(filter.owner)
-        var query = SessionIndex(filter: filter, after: cursor)
+        // One more shows whether there is a next page.
+        let wanted = limit + 1
+        var query = SessionIndex(filter: filter, after: cursor, wanting: wanted)
         var list = SessionList()
         if !self.caller.seesOthers { query.filter.owner = self.caller.id }
         for _ in 0..<Self.sessionRoundsMax {
@@ -29,7 +31,7 @@ extension Sessions {
                 list.sessions.append(match.entry)
                 list.next = match.position
             }
-            query.after = page.horizon
+            query.advance(past: page, wanting: wanted)
             list.next = page.horizon
             if page.horizon == nil { break }
         }

@@ -39,15 +39,37 @@ package struct SessionIndex: PartitionQuery {
     private static let readMax = 64
     /// An answer must fit into one message between nodes.
     private static let matchesMax = 256
+    /// A partition is read for a multiple of its share of the wanted matches, and a few more.
+    private static let readAhead = (factor: 3, extra: 4)
 
     package var filter: SessionFilter
     package var after: String?
+    /// About as many entries are wanted from all partitions together. With nil, each one is read for `readMax`.
+    private var count: Int?
 
-    package init(filter: SessionFilter, after: String? = nil) { (self.filter, self.after) = (filter, after) }
+    /// The first round of a page. A search for a user or a text is likely to pass over most entries.
+    package init(filter: SessionFilter, after: String?, wanting count: Int) {
+        self.filter = filter
+        self.after = after
+        self.count = filter.user == nil && filter.text == nil ? min(count, Self.matchesMax) : nil
+    }
+
+    /// Continues after a round. If that one had too few matches, the next reads as much as it may.
+    package mutating func advance(past page: Page, wanting count: Int) {
+        let wanted = min(count, Self.matchesMax)
+        self.after = page.horizon
+        self.count = page.matches.count >= wanted ? wanted : nil
+    }
+
+    func entriesPerPartition(of partitions: Int) -> Int {
+        guard let count, 1...Self.matchesMax ~= count else { return Self.readMax }
+        return min(Self.readMax, Self.readAhead.extra + Self.readAhead.factor * count / partitions)
+    }
 
     package func read(_ partition: Partition, of mesh: any PartitionedMesh) async throws -> Page {
         let start = IndexPrefix.session + (self.after.map { $0 + "\0" } ?? "")
-        let all = try await mesh.entries(prefix: IndexPrefix.session, from: start, limit: Self.readMax, in: partition)
+        let limit = self.entriesPerPartition(of: mesh.placement.partitions)
+        let all = try await mesh.entries(prefix: IndexPrefix.session, from: start, limit: limit, in: partition)
             .map {
                 Match(
                     position: String(decoding: $0.key.dropFirst(IndexPrefix.session.count), as: UTF8.self),
@@ -55,7 +77,7 @@ package struct SessionIndex: PartitionQuery {
             }
         return Page(
             matches: all.filter { self.filter.matches($0.entry) },
-            horizon: all.count == Self.readMax ? all.last?.position : nil)
+            horizon: all.count == limit ? all.last?.position : nil)
     }
 
     /// Calls `body` with each session whose last message came no later than `time`, and with the time of that.
