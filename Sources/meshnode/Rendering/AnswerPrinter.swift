@@ -117,13 +117,3 @@ struct AnswerPrinter {
         self.note("[\(printable(text))]")
     }
 }
-
-/// Text of several lines from a model or a tool. It keeps line feeds, tabs and joiners, but cannot control the terminal.
-func printableText(_ text: String) -> String {
-    let scalars = text.unicodeScalars.filter { $0 != "\r" }.map { scalar -> Unicode.Scalar in
-        let isControl = scalar.properties.generalCategory == .control && scalar != "\n" && scalar != "\t"
-        let reorders = (0x202A...0x202E).contains(scalar.value) || (0x2066...0x2069).contains(scalar.value)
-        return isControl || reorders ? "?" : scalar
-    }
-    return String(String.UnicodeScalarView(scalars))
-}
