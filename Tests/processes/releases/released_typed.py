@@ -21,11 +21,13 @@ VISIT = {
 PINNED_WEIGHTS = b"the first weights"
 
 
-def start_worker(language: str, mesh: Mesh, node: Node, phase: str, release: Path | None) -> Spawned:
+def start_worker(
+    language: str, mesh: Mesh, node: Node, phase: str, release: Path | None, program: str = "typed_agents"
+) -> Spawned:
     """With a release's SDK, or else with that of the checkout."""
     if language == "typescript":
-        return start_typescript(mesh, node, phase, release, "typed_agents.ts")
-    return start_plans(mesh, node, "typed_agents.py", PHASE=phase, **(released_sdk(mesh, release) if release else {}))
+        return start_typescript(mesh, node, phase, release, f"{program}.ts")
+    return start_plans(mesh, node, f"{program}.py", PHASE=phase, **(released_sdk(mesh, release) if release else {}))
 
 
 def invoke(node: Node, path: str, method: str, arguments: Any = None, verb: str = "call", key: str = "") -> Any:
