@@ -59,6 +59,15 @@ class UpgradeGate(MeshCase):
         self.mesh.wait_members(2)
         self.mesh.wait_replicas()
 
+    def restore_with(self, program: str, node: Node, name: str) -> Any:
+        """Takes a backup at the node, and returns the result of that program's `restore`."""
+        backup, running = self.mesh.folder / f"{name}.backup", self.mesh.binary
+        self.succeed(node.command("backup", backup))
+        self.mesh.binary = program
+        result = self.mesh.command("restore", backup, "--data", self.mesh.folder / name)
+        self.mesh.binary = running
+        return result
+
     def first_event(self, node: Node, target: str) -> Any:
         with contextlib.closing(UnixConnection(node.data / "api.sock", PATIENCE)) as connection:
             connection.request("GET", target)
@@ -100,6 +109,7 @@ class UpgradeGate(MeshCase):
             self.assertNotIn(b"/rooms/", node.request("GET", "/v1/definitions").body)
             self.assertEqual(data_format(node), DATA_FORMAT - 1)
         # The old program opens all that the new one has stored.
+        self.succeed(self.restore_with(old, beta, "before"))
         self.restart(beta, old)
         wait_until("the old node lets the worker wait", lambda: "older than meshnode 0.8.0" in worker.text())
         self.restart(beta, new)
@@ -111,6 +121,9 @@ class UpgradeGate(MeshCase):
             wait_format(node)
         wait_until("the same worker serves", lambda: "serving" in worker.text())
         self.check_features(alpha, beta)
+        refused = self.restore_with(old, beta, "after")
+        self.assertNotEqual(refused.returncode, 0)
+        self.assertIn("restore it with a newer meshnode", refused.stderr)
 
 
 if __name__ == "__main__":

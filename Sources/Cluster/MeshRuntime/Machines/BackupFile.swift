@@ -5,8 +5,15 @@ public import MeshRaft
 
 /// The start of a backup file. docs/internals/storage.md has the format.
 struct BackupHeader: Sendable {
+    /// All formats have one layout. They let an older program refuse a backup whose mesh it could not run.
+    enum Format: UInt32 {
+        /// The data may use `MeshVersion.previous`, so 0.7.0 still restores it.
+        case previous = 1
+        /// The data may use `MeshVersion.current`.
+        case current = 2
+    }
+
     fileprivate static let magic = Array("meshback".utf8)
-    fileprivate static let version: UInt32 = 1
 
     var cluster: ClusterID
     var takenAt: WallMilliseconds
@@ -17,10 +24,10 @@ struct BackupHeader: Sendable {
     /// One for each snapshot.
     var incarnations: [GroupIncarnation]
 
-    var encrypted: [UInt8] {
+    func encoded(as format: Format) -> [UInt8] {
         let body = self.bytes
         var writer = WireWriter(Self.magic)
-        writer.write(Self.version)
+        writer.write(format.rawValue)
         writer.write(bytes: body)
         writer.write(sipHash24(body, key: (0, 0)))
         return writer.bytes
@@ -80,7 +87,7 @@ public struct BackupFile {
         guard start == BackupHeader.magic else {
             throw MeshError(.invalidArgument, "\(name) is not a backup", hint: "'meshnode backup FILE' writes one")
         }
-        guard try source.number(bytes: 4) == BackupHeader.version else {
+        guard BackupHeader.Format(rawValue: UInt32(try source.number(bytes: 4))) != nil else {
             throw MeshError(.invalidArgument, "\(name) has an unknown format", hint: "restore it with a newer meshnode")
         }
         let body = try source.block()

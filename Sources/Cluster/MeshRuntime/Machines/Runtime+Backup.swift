@@ -105,7 +105,7 @@ private actor BackupReader: BackupSource {
     func next() async throws -> [UInt8]? {
         guard let place = self.place else {
             self.place = 0
-            return self.header.encrypted
+            return self.header.encoded(as: self.runtime.supports(.currentFormats) ? .current : .previous)
         }
         guard place < self.holders.count else { return nil }
         try await self.keepOpen(after: place)
