@@ -187,3 +187,15 @@ async def test_the_pages_of_a_listing_grow_unless_its_items_are_large(
     async with serving(answer) as (transport, _):
         assert [item async for item in listed(transport, "/v1/items", "items", {}, limit_max=500)] == items
     assert asked == limits
+
+
+async def test_the_caller_may_change_the_items_of_a_listing() -> None:
+    async def answer(request: bytes, writer: asyncio.StreamWriter) -> None:
+        body = json.dumps({"items": [{}], "next": None if b"after=" in request else "1"}).encode()
+        writer.write(OK + b"content-length: %d\r\n\r\n" % len(body) + body)
+
+    count = 0
+    async with serving(answer) as (transport, _):
+        async for item in listed(transport, "/v1/items", "items", {}, limit_max=500):
+            item["parsed"], count = object(), count + 1
+    assert count == 2

@@ -19,10 +19,12 @@ async def listed(
     limit, after = _FIRST_LIMIT, None
     while True:
         page = await transport.get(route, **query, after=after, limit=None if after is None else limit)
-        for item in page[field]:
-            yield item
-        if (after := page.get("next")) is None:
-            return
-        if items := page[field]:
+        items, after = page[field], page.get("next")
+        # The caller may change the items that it gets.
+        if after is not None and items:
             fitting = _PAGE_BYTES * len(items) // len(_json.encode(items))
             limit = max(_FIRST_LIMIT, min(_GROWTH * limit, limit_max, fitting))
+        for item in items:
+            yield item
+        if after is None:
+            return
