@@ -134,3 +134,8 @@ def test_an_actor_gets_its_own_slot_again_and_the_actors_beyond_a_limit_share_on
 
     for _ in range(2):
         assert [call(actor) for actor in range(100)] == [*range(65), *[0] * 35]
+
+
+def test_slots_have_a_random_id_also_while_the_clock_is_at_zero(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(time, "time", lambda: 0.0)
+    assert _slots.Slots().take("/a").key != _slots.Slots().take("/a").key

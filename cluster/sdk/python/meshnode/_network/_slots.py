@@ -5,6 +5,7 @@ A partition keeps only the highest number of each slot, so what it stores grows 
 
 from __future__ import annotations
 
+import math
 import os
 import time
 
@@ -35,7 +36,7 @@ class Slots:
     """
 
     def __init__(self) -> None:
-        self._used_at = 0.0
+        self._used_at = -math.inf  # The first call draws an id, whatever the clock says.
         self._begin("")
 
     def _begin(self, client: str) -> None:
