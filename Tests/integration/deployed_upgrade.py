@@ -203,7 +203,8 @@ class DeployedUpgradeCase(ProjectCase):
         self.wait_for_progress()
 
     def hosts(self) -> list[str]:
-        return sorted(each["node"] for each in self.get("/v1/workers")["workers"])
+        """The nodes of the project's workers."""
+        return sorted(each["node"] for each in self.get("/v1/workers")["workers"] if each.get("release"))
 
     def end_timers(self, timers: dict[int, Accepted], began: float, seconds: float) -> None:
         """The timers started no earlier than `began`, and the upgrade has ended `seconds` after that."""

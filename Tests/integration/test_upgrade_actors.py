@@ -1,6 +1,7 @@
 """A mesh of 0.7.0 with 256 partitions is upgraded under a load of actors, runs and requests to a served model.
 
 No message, timer or step may be lost or repeated. Actors are judged by their state, which commits with each turn.
+The deployed workers get the SDK of their node. Those of the tills keep the SDKs of 0.7.0, and are never restarted.
 """
 
 import concurrent.futures
@@ -11,13 +12,16 @@ import random
 import time
 import unittest
 from collections.abc import Callable, Iterator
+from pathlib import Path
 from typing import Any
 
 from api_support import document
 from deployed_upgrade import SHOP, TIMERS, DeployedUpgradeCase
+from fixture_workers import LAST_RELEASE, start_typescript
 from sdk_support import sockets, spawn_python
 from serving_support import QUESTION
-from support import PATIENCE, ROOT, Node, Spawned, wait_until
+from support import PATIENCE, ROOT, Failure, Node, Spawned, wait_until
+from typescript_support import needs_typescript
 
 # isort: split
 import agent_client
@@ -79,9 +83,11 @@ class Counter(Actor[Count]):
         return self.state.total
 """
 LEDGERS = [f"ledger-{number}" for number in range(24)]
-BOOKING_PAUSE, QUESTION_PAUSE, TIMER_SECONDS = 0.1, 2, 3
+TILLS = [f"{language}/{number}" for number in range(3) for language in ("python", "typescript")]
+BOOKING_PAUSE, SALE_PAUSE, QUESTION_PAUSE, TIMER_SECONDS = 0.1, 0.3, 2, 3
 
 
+@needs_typescript
 class UpgradeActors(DeployedUpgradeCase):
     variable = "MESHNODE_6AEA89E"
 
@@ -113,12 +119,12 @@ class UpgradeActors(DeployedUpgradeCase):
             self.booked[name] += 1
             self.count(name)
 
-    def start_shelves(self) -> Spawned:
-        """Their worker has the SDK of 0.7.0, also after the upgrade."""
-        (file := self.mesh.folder / "shelf.py").write_text(SHELF)
+    def start_old_worker(self, name: str, source: str) -> Spawned:
+        """It has the SDK of 0.7.0, also after the upgrade."""
+        (file := self.mesh.folder / f"{name}.py").write_text(source)
         environment = {"MESHNODE_NODE": sockets(self.nodes), "PYTHONPATH": str(self.old_sdks / "python")}
         worker = spawn_python(self.mesh, "-m", "meshnode", "worker", file, **environment)
-        wait_until("the shelves have a worker", lambda: "serving" in worker.text())
+        wait_until(f"the {name} have a worker", lambda: "serving" in worker.text())
         return worker
 
     def set_alarms(self) -> None:
@@ -147,6 +153,34 @@ class UpgradeActors(DeployedUpgradeCase):
         state = self.ledger(name)
         self.assertEqual([state["booked"], sorted(state["fired"]), sorted(state["copied"])], 3 * [numbers], name)
         self.assertEqual(self.call(f"/shelves/{name}", "read"), numbers, name)
+        self.assertEqual(self.call(f"/counts/{name}?method=add", {"amount": 0}), len(numbers), name)
+
+    # The workers with the old SDKs
+
+    def start_tills(self) -> None:
+        """The two workers begin at different nodes, and move on when their node stops."""
+        source, nodes = Path(__file__).with_name("upgrade_tills.ts"), sockets(self.nodes[1:] + self.nodes[:1])
+        self.start_old_worker("tills", source.with_suffix(".py").read_text())
+        start_typescript(self.mesh, self.node, "", LAST_RELEASE, str(source), MESHNODE_NODE=nodes)
+
+    def keep_selling(self) -> None:
+        for till in itertools.cycle(TILLS):
+            if self.load.stopped.wait(SALE_PAUSE):
+                return
+            number = self.sold[till] + 1
+            self.assertEqual(self.call(f"/tills/{till}?method=sell", {"number": number}, f"sell-{number}"), number)
+            self.sold[till] = number
+            self.effects.append(f"{till}/{number}")
+
+    def check_till(self, till: str) -> None:
+        numbers = list(range(1, self.sold[till] + 1))
+
+        def read() -> dict[str, list[int]]:
+            return {field: sorted(found) for field, found in self.call(f"/tills/{till}?method=read", None).items()}
+
+        with contextlib.suppress(Failure):
+            wait_until("the last sale is complete", lambda: all(len(each) >= len(numbers) for each in read().values()))
+        self.assertEqual(read(), dict.fromkeys(["sold", "fired", "called", "replied"], numbers), till)
 
     # The model
 
@@ -178,7 +212,7 @@ class UpgradeActors(DeployedUpgradeCase):
     @contextlib.contextmanager
     def under_load(self) -> Iterator[None]:
         with concurrent.futures.ThreadPoolExecutor() as pool, super().under_load():
-            self.clients = [pool.submit(self.keep_booking), pool.submit(self.keep_asking)]
+            self.clients = [pool.submit(each) for each in (self.keep_booking, self.keep_selling, self.keep_asking)]
             yield
         for client in self.clients:
             client.result()
@@ -189,7 +223,9 @@ class UpgradeActors(DeployedUpgradeCase):
 
     def wait_for_progress(self) -> None:
         bookings, answers = sum(self.booked.values()) + len(LEDGERS), self.answers + 1
+        sales = sum(self.sold.values()) + len(TILLS)
         super().wait_for_progress()
+        self.wait_for_clients("every till goes on", lambda: sum(self.sold.values()) > sales)
         self.wait_for_clients("every ledger goes on", lambda: sum(self.booked.values()) > bookings)
         self.wait_for_clients("the model goes on", lambda: self.answers > answers)
 
@@ -209,11 +245,12 @@ class UpgradeActors(DeployedUpgradeCase):
         first = self.deploy_project(SHOP + ACTORS + TYPED)
         self.check_version("first", self.old_sdks)
         self.prepare_load()
-        self.load.other_agents.add("guide")
-        self.booked, self.answers = dict.fromkeys(LEDGERS, 0), 0
+        self.load.other_agents |= {"guide", "python-receipt", "typescript-receipt"}
+        self.booked, self.sold, self.answers = dict.fromkeys(LEDGERS, 0), dict.fromkeys(TILLS, 0), 0
         self.serve_model()
-        self.start_shelves().process.kill()
-        wait_until("the shelves have no worker", lambda: len(self.hosts()) == 4)
+        self.start_old_worker("shelves", SHELF).process.kill()
+        wait_until("the shelves have no worker", lambda: len(self.get("/v1/workers")["workers"]) == 4)
+        self.start_tills()
 
         with self.under_load():
             *early, late = map(self.fail_order, ["at-old", "at-new", "late"])
@@ -237,11 +274,13 @@ class UpgradeActors(DeployedUpgradeCase):
             self.wait_for_progress()
         self.end_timers(timers, began, seconds)
         self.check_alarms(seconds)
-        self.start_shelves()
+        self.start_old_worker("shelves", SHELF)
         for name in LEDGERS:
             self.check_ledger(name)
+        for till in TILLS:
+            self.check_till(till)
         self.assertEqual(self.get("/v1/deadletters")["dead_letters"], [])
-        print(f"{sum(self.booked.values())} bookings, and {self.answers} answers of the model")
+        print(f"{sum(self.booked.values())} bookings, {sum(self.sold.values())} sales, {self.answers} answers")
         self.check_effects()
         self.check_health()
 
