@@ -104,7 +104,7 @@ final class WorkerConnection: Sendable {
         let unwelcome = self.connection.channel.eventLoop.scheduleTask(in: .seconds(30)) {
             if self.state.withLock({ $0.welcomed == nil }) { self.connection.close() }
         }
-        let watch = Task { try await self.leaveCutOffNode() }
+        let watch = Task { try await self.leaveUnavailableNode() }
         var tooOld: NodeTooOld?
         do {
             while true {
@@ -126,16 +126,23 @@ final class WorkerConnection: Sendable {
         if let tooOld { throw tooOld }
     }
 
-    private func leaveCutOffNode() async throws {
+    private func leaveUnavailableNode() async throws {
         var others = self.setup.client.failover.nodes
         let name = self.connection.address.description
         guard others.count > 1, let index = others.firstIndex(where: { $0.address.description == name }) else { return }
         let node = others.remove(at: index)
-        try await waitUntilCutOff(node, among: others)
-        // A node that is shutting down answers 503 too, and the current steps may still finish.
-        guard !self.state.withLock({ $0.isDraining }) else { return }
-        self.end(AgentError(.connectionFailed, "the node at \(name) is cut off from its mesh"))
-        self.connection.close()
+        let outage = try await waitForOutage(of: node, among: others)
+        guard !Task.isCancelled, !self.state.withLock({ $0.mustAsk }) else { return }
+        switch outage {
+        case .cutOff:
+            self.end(AgentError(.connectionFailed, "the node at \(name) is cut off from its mesh"))
+            self.connection.close()
+        case .notReady:
+            // A node that is shutting down may send its own `drain` only seconds later.
+            self.end(AgentError(.connectionFailed, "the node at \(name) is not ready"))
+            try self.writer.send(["type": "drain"])
+            self.drain()
+        }
     }
 
     private func handle(_ line: [UInt8]) throws {
