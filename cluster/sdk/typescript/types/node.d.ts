@@ -179,6 +179,7 @@ declare module "node:test" {
   export function describe(name: string, options: { concurrency?: boolean | number }, body: () => void): void;
   export function before(action: () => unknown): void;
   export function after(action: () => unknown): void;
+  export const mock: { timers: { enable(options: { apis: string[] }): void; tick(ms: number): void } };
 }
 
 declare module "node:url" {
@@ -242,20 +243,24 @@ declare module "node:crypto" {
 
 declare module "node:net" {
   import type { Buffer } from "node:buffer";
+  import type { Server } from "node:http";
   export interface Socket {
     readonly writableLength: number;
     destroy(): void;
-    end(): void;
+    end(data?: string): void;
     off(event: "data", listener: (data: Buffer) => void): this;
     on(event: "data", listener: (data: Buffer) => void): this;
     on(event: "close" | "drain" | "end", listener: () => void): this;
     on(event: "error", listener: (error: Error & { code?: string }) => void): this;
+    once(event: "data", listener: (data: Buffer) => void): this;
+    pipe(destination: Socket): Socket;
     setKeepAlive(isOn: boolean, delayMs: number): this;
     setNoDelay(): this;
     unref(): this;
     write(data: Uint8Array | string): boolean;
   }
   export function connect(options: object): Socket;
+  export function createServer(accept: (socket: Socket) => void): Omit<Server, "closeAllConnections">;
   export function isIP(host: string): number;
 }
 

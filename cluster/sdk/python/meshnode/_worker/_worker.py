@@ -37,6 +37,7 @@ _UPGRADE_HINT = (
 _NEW_MESH_SECONDS = 5
 _CONNECTED = "/readyz?connected=true"
 _CONNECTED_PERIOD_SECONDS = 10
+_UNREADY_DRAIN_SECONDS = 30
 log = logging.getLogger("meshnode")
 
 
@@ -182,8 +183,8 @@ class Worker:
             ):
                 return
 
-    async def wait_until_cut_off(self, node: Address) -> None:
-        """Returns when the node reaches no other member, and another of this worker's nodes does."""
+    async def wait_until_unavailable(self, node: Address) -> None:
+        """Returns when the node fails the check of its connectivity, and another of this worker's nodes passes it."""
         while True:
             await asyncio.sleep(_CONNECTED_PERIOD_SECONDS)
             others = [each for each in self._transport.nodes if each != node]
@@ -191,6 +192,10 @@ class Worker:
                 for other in others:
                     if await self._transport.probe(other, _CONNECTED) == 200:
                         return
+
+    async def is_ready(self, node: Address) -> bool:
+        """A node that is only cut off passes this check. One that is shutting down fails it."""
+        return await self._transport.probe(node, "/readyz") == 200
 
     def _hello(self) -> Frame:
         hello = {
@@ -240,7 +245,7 @@ class _Attachment:
         self._is_draining.set()
 
     async def _run(self) -> None:
-        jobs = self._read, self._wait_until_drained, self._leave_frozen_node, self._leave_cut_off_node
+        jobs = self._read, self._wait_until_drained, self._leave_frozen_node, self._leave_unavailable_node
         tasks = [asyncio.create_task(job()) for job in jobs]
         try:
             done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
@@ -267,12 +272,18 @@ class _Attachment:
         await self._worker.wait_until_frozen(self._node, self.connection)
         self._end(ConnectionFailed(f"the node at {self._node} has stopped responding"))
 
-    async def _leave_cut_off_node(self) -> None:
-        await self._worker.wait_until_cut_off(self._node)
+    async def _leave_unavailable_node(self) -> None:
+        await self._worker.wait_until_unavailable(self._node)
+        is_cut_off = await self._worker.is_ready(self._node)
         if self._is_draining.is_set():
-            # A node that is shutting down answers 503 too, and the current steps may still finish.
-            await self._is_idle.wait()
-        self._end(ConnectionFailed(f"the node at {self._node} is cut off from its mesh"))
+            await self._wait_until_drained()
+        elif is_cut_off:
+            self._end(ConnectionFailed(f"the node at {self._node} is cut off from its mesh"))
+        else:
+            # A node that is shutting down still records results, and may send its own `drain` only seconds later.
+            self._end(ConnectionFailed(f"the node at {self._node} is not ready"))
+            self.drain()
+            await asyncio.sleep(_UNREADY_DRAIN_SECONDS)
 
     async def _read(self) -> None:
         async for frame in self.connection.frames():

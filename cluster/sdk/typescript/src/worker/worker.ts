@@ -19,6 +19,8 @@ import { sourceDigest } from "./source.ts";
 
 const WELCOME_SECONDS = 30;
 const SILENCE_SECONDS = 12;
+const UNREADY_DRAIN_MS = 30_000;
+const CONNECTED = "/readyz?connected=true";
 
 /** What `agent` or `actor` returns. */
 export type Served = Agent | AnyActor;
@@ -40,9 +42,9 @@ export function addressesOf(options: WorkerOptions): NodeAddress[] {
   return data && options.url === undefined && !options.token ? [{ url: `unix:${data}/api.sock` }, ...found] : found;
 }
 
-/** 200 if the node is connected to its mesh, 503 if not, and undefined without an answer. */
-async function probe(node: NodeAddress): Promise<number | undefined> {
-  const answer = fetchFrom(node, "/readyz?connected=true", { signal: AbortSignal.timeout(2000) });
+/** The status of one health check, or undefined if the node gives no response. */
+async function probe(node: NodeAddress, path: string): Promise<number | undefined> {
+  const answer = fetchFrom(node, path, { signal: AbortSignal.timeout(2000) });
   return await answer.then((response) => response.text().then(() => response.status)).catch(() => undefined);
 }
 
@@ -225,10 +227,19 @@ export class Worker {
       if (++ticks === WELCOME_SECONDS && !connection.isWelcomed) void connection.leave("has sent no welcome");
       if (others.length === 0) return;
       if (silent >= SILENCE_SECONDS) void connection.leave("has stopped responding");
-      if (ticks % 10 !== 0 || (await probe(node)) !== 503) return;
-      const statuses = await Promise.all(others.map(probe));
-      // A node that is shutting down answers 503 too, and the current steps may still finish.
-      if (statuses.includes(200) && !connection.isDraining) void connection.leave("is cut off from its mesh");
+      if (ticks % 10 !== 0 || (await probe(node, CONNECTED)) !== 503) return;
+      const statuses = await Promise.all(others.map((other) => probe(other, CONNECTED)));
+      if (statuses.includes(200)) await this.#leaveUnavailable(connection, node);
     }, 1000);
+  }
+
+  async #leaveUnavailable(connection: Connection, node: NodeAddress): Promise<void> {
+    // A node that is only cut off passes this check. One that is shutting down fails it.
+    const isCutOff = (await probe(node, "/readyz")) === 200;
+    if (connection.isDraining) return;
+    if (isCutOff) return await connection.leave("is cut off from its mesh");
+    // A node that is shutting down still records results, and may send its own `drain` only seconds later.
+    connection.send({ type: "drain" });
+    await connection.drain(UNREADY_DRAIN_MS, "is not ready");
   }
 }
