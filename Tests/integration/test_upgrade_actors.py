@@ -2,6 +2,7 @@
 
 No message, timer or step may be lost or repeated. Actors are judged by their state, which commits with each turn.
 The deployed workers get the SDK of their node. Those of the tills keep the SDKs of 0.7.0, and are never restarted.
+Those SDKs can interrupt a step when their node stops, so a few sales may be in doubt. These are charged at most once.
 """
 
 import concurrent.futures
@@ -85,6 +86,7 @@ class Counter(Actor[Count]):
 LEDGERS = [f"ledger-{number}" for number in range(24)]
 TILLS = [f"{language}/{number}" for number in range(3) for language in ("python", "typescript")]
 BOOKING_PAUSE, SALE_PAUSE, QUESTION_PAUSE, TIMER_SECONDS = 0.1, 0.3, 2, 3
+DOUBTS_PER_RESTART_MAX = 5
 
 
 @needs_typescript
@@ -172,15 +174,33 @@ class UpgradeActors(DeployedUpgradeCase):
             self.sold[till] = number
             self.effects.append(f"{till}/{number}")
 
+    def sales(self, till: str) -> dict[str, list[int]]:
+        return {field: sorted(found) for field, found in self.call(f"/tills/{till}?method=read", None).items()}
+
+    def check_new_doubts(self) -> None:
+        """At most one restart lies between two calls."""
+        doubted = [f"{till}/{number}" for till in TILLS for number in self.sales(till)["doubted"]]
+        self.assertEqual(len(doubted), len(set(doubted)), doubted)
+        self.assertLessEqual(len(doubted) - len(self.doubted), DOUBTS_PER_RESTART_MAX, doubted)
+        self.doubted = doubted
+
     def check_till(self, till: str) -> None:
         numbers = list(range(1, self.sold[till] + 1))
 
         def read() -> dict[str, list[int]]:
-            return {field: sorted(found) for field, found in self.call(f"/tills/{till}?method=read", None).items()}
+            return {field: found for field, found in self.sales(till).items() if field != "doubted"}
 
         with contextlib.suppress(Failure):
             wait_until("the last sale is complete", lambda: all(len(each) >= len(numbers) for each in read().values()))
         self.assertEqual(read(), dict.fromkeys(["sold", "fired", "called", "replied"], numbers), till)
+
+    def check_effects(self) -> None:
+        """Only a sale that is in doubt may lack its charge."""
+        self.check_new_doubts()
+        uncharged = set(self.doubted) - set(self.charges.read_text().split())
+        print(f"{len(self.doubted)} sales in doubt, of which {len(uncharged)} were not charged")
+        self.effects = [each for each in self.effects if each not in uncharged]
+        super().check_effects()
 
     # The model
 
@@ -218,6 +238,7 @@ class UpgradeActors(DeployedUpgradeCase):
             client.result()
 
     def restart(self, node: Node, program: str) -> None:
+        self.check_new_doubts()
         super().restart(node, program)
         self.wait_for_replicas()
 
@@ -247,6 +268,7 @@ class UpgradeActors(DeployedUpgradeCase):
         self.prepare_load()
         self.load.other_agents |= {"guide", "python-receipt", "typescript-receipt"}
         self.booked, self.sold, self.answers = dict.fromkeys(LEDGERS, 0), dict.fromkeys(TILLS, 0), 0
+        self.doubted: list[str] = []
         self.serve_model()
         self.start_old_worker("shelves", SHELF).process.kill()
         wait_until("the shelves have no worker", lambda: len(self.get("/v1/workers")["workers"]) == 4)

@@ -1,13 +1,14 @@
 """A worker that keeps the previous release's SDK while test_upgrade_actors.py upgrades its nodes.
 
 Each sale sets a timer and starts a run. The run charges once, sleeps, and calls the actor. Its end is a callback.
+The SDK of 0.7.0 can take a stopping node for cut off and interrupt the charge. The run records such a sale as in doubt.
 """
 
 from pathlib import Path
 
 from pydantic import BaseModel
 
-from meshnode import Actor, Context, Mesh, method
+from meshnode import Actor, Context, Mesh, OutcomeUnknown, method
 
 mesh = Mesh()
 
@@ -17,6 +18,7 @@ class Sales(BaseModel):
     fired: list[int] = []
     called: list[int] = []
     replied: list[int] = []
+    doubted: list[int] = []
 
 
 @mesh.actor("/tills/python/{name}")
@@ -51,6 +53,9 @@ def charge(sale: Sale) -> None:
 
 @mesh.agent(name="python-receipt")
 async def receipt(sale: Sale, ctx: Context) -> None:
-    await ctx.step("charge", charge, sale, once=True)
+    try:
+        await ctx.step("charge", charge, sale, once=True)
+    except OutcomeUnknown:
+        await ctx.call(Till.at(sale.till).note("doubted", sale.number))
     await ctx.sleep(3)
     await ctx.call(Till.at(sale.till).note("called", sale.number))

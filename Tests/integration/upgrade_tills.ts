@@ -1,16 +1,19 @@
 // The worker of upgrade_tills.py in TypeScript. It may use only what the previous release has.
 
 import { appendFileSync } from "node:fs";
-import { actor, agent, type Context, method, serve } from "meshnode/worker";
+import { actor, agent, type Context, MeshError, method, serve } from "meshnode/worker";
 
 const number = { type: "integer" } as const;
 const numbers = { type: "array", items: number, default: [] } as const;
-const field = { enum: ["fired", "called", "replied"] } as const;
+const field = { enum: ["fired", "called", "replied", "doubted"] } as const;
 
 const till = actor({
   path: "/tills/typescript/{name}",
   name: "typescript-till",
-  state: { type: "object", properties: { sold: numbers, fired: numbers, called: numbers, replied: numbers } },
+  state: {
+    type: "object",
+    properties: { sold: numbers, fired: numbers, called: numbers, replied: numbers, doubted: numbers },
+  },
   methods: {
     sell: method({
       input: { type: "object", properties: { number }, required: ["number"] },
@@ -34,7 +37,12 @@ const till = actor({
 });
 
 async function receipt({ name, number }: { name: string; number: number }, ctx: Context): Promise<void> {
-  await ctx.step("charge", () => appendFileSync("charges", `typescript/${name}/${number}\n`), { once: true });
+  try {
+    await ctx.step("charge", () => appendFileSync("charges", `typescript/${name}/${number}\n`), { once: true });
+  } catch (error) {
+    if (!(error instanceof MeshError && error.code === "outcome_unknown")) throw error;
+    await ctx.call(till.at(name).note({ field: "doubted", number }));
+  }
   await ctx.sleep(3000);
   await ctx.call(till.at(name).note({ field: "called", number }));
 }
