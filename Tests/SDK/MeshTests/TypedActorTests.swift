@@ -256,6 +256,16 @@ struct TypedActorTests {
         #expect(purse.hasFaulted && answer["set"] == nil)
     }
 
+    @Test("a postponed turn warns of dead letters until the mesh is upgraded", arguments: [false, true])
+    func deadLetterWarning(hasLives: Bool) async throws {
+        let link = ActivationLink(["lives": .bool(hasLives)])
+        let versions = NewerVersions(["newer_versions": ["4"]])
+        var purse = try ServedActor(typed: Purse()).activate("/purses/ann", versions, link: link)
+        let answer = try await purse.take(frame(call("add"), state: ["$version": "4", "cents": 5]))
+        let message = try #require(answer["answer"]?["error"]?["message"]?.string)
+        #expect(message.hasSuffix("'meshnode deadletters replay' after the upgrade") != hasLives)
+    }
+
     @Test("a state that does not fit after a rollback names the version that has stored it")
     func unreadableAfterRollback() async throws {
         let turn = frame(call("add", ["amount": 1]), state: ["$version": "3", "balance": "many"])

@@ -119,7 +119,8 @@ struct TypedActivation<Actor: TypedActor>: Activation {
             self.hasFaulted = !(error is ActorRefusal)
             // Only a new activation learns that the mesh has been upgraded.
             self.hasEnded = error as? AgentError == ActivationLink.upgradeIsOpen
-            return TurnError(error).frame(activation: turn.id, message: turn.message.id)
+            return TurnError(self.link.addingDeadLetterWarning(to: error))
+                .frame(activation: turn.id, message: turn.message.id)
         }
     }
 

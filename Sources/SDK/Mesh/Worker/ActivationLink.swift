@@ -14,7 +14,7 @@ final class ActivationLink: Sendable {
         var postponement: AgentError?
     }
 
-    /// The node postpones the message of a turn that has this fault.
+    /// A node of 0.8.0 postpones the message of a turn that has this fault.
     static let upgradeIsOpen = AgentError(
         NewerVersions.code,
         "tables, events, destroy, time zones, a run's user and the list of timers need meshnode 0.8.0 on every node",
@@ -46,6 +46,18 @@ final class ActivationLink: Sendable {
     }
 
     func requireLives() throws(AgentError) { if !self.hasLives { throw self.postponing(Self.upgradeIsOpen) } }
+
+    /// Until the mesh is upgraded, adds to a `newer_state` fault what a node of 0.7.0 does with it.
+    ///
+    /// That node drops the hint of a fault. No answer makes it postpone a message, and after `stopped` it would run an
+    /// ephemeral message again.
+    func addingDeadLetterWarning(to error: any Error) -> any Error {
+        guard !self.hasLives, let fault = error as? AgentError, fault.code == NewerVersions.code else { return error }
+        let warning =
+            "A node of 0.7.0 counts this as a failed attempt, so a message can become a dead letter; "
+            + "use 'meshnode deadletters replay' after the upgrade"
+        return AgentError(fault.code, "\(fault.message). \(warning)", hint: fault.hint)
+    }
 
     /// The node answers, or stops the activation, which cancels the wait.
     func read(_ request: Frame, for message: String) async throws -> Answer {

@@ -356,6 +356,26 @@ async def test_a_turn_waits_while_an_older_node_would_drop_its_effects(action: C
     assert await script.turns.frames.get() == {"type": "stopped", "id": 1}
 
 
+@pytest.mark.parametrize(("lives", "stored_by"), [(False, "1"), (False, "2"), (True, "2")])
+async def test_a_postponed_turn_warns_of_dead_letters_until_the_upgrade(
+    lives: bool, stored_by: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    class Bell(Actor[None]):
+        @method
+        async def ring(self) -> None:
+            self.ctx.emit("rung")
+
+    logged: list[str] = []
+    monkeypatch.setattr("meshnode._worker._activation.warn_once", logged.append)
+    turns = Turns(Bell, {"$version": stored_by}, newer=["2"], version="1", lives=lives)
+    error = (await turns.turn({"$method": "ring", "args": {}}))["error"]
+    assert error["code"] == "newer_state"
+    [warning] = logged
+    assert ("waiting" in warning) == lives
+    for text in warning, error["message"]:
+        assert ("meshnode deadletters replay" in text) != lives
+
+
 async def test_a_worker_with_tables_waits_for_the_upgrade_of_a_node_and_offers_it_nothing(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:

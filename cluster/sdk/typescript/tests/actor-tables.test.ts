@@ -264,10 +264,11 @@ test("destroy voids the turn's writes, and drops the turns ahead", async () => {
   assert.deepEqual([(await act((ctx) => ctx.state.text)).reply, frames], ["", []]);
 });
 
-test("until every node is upgraded, a turn that needs that waits", async () => {
+test("until every node is upgraded, a turn that needs that is a fault which warns of dead letters", async () => {
   const { act, next } = activate(undefined, {});
   const { error } = await act((ctx) => assert.throws(() => ctx.emit("a")));
   assert.deepEqual([error.code, error.final, (await next()).type], ["newer_state", undefined, "stopped"]);
+  assert.match(error.message, /^ctx.emit needs meshnode 0.8.0 .* 'meshnode deadletters replay' after the upgrade$/);
 });
 
 test("the listed timers have the turn's changes", async () => {

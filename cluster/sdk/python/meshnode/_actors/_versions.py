@@ -7,6 +7,12 @@ from typing import NamedTuple
 
 from .._errors import MeshError
 
+# No answer makes 0.7.0 postpone a message. After `stopped`, it would run an ephemeral message again.
+DEAD_LETTER_WARNING = (
+    "A node of 0.7.0 counts this as a failed attempt, so a message can become a dead letter; "
+    "use 'meshnode deadletters replay' after the upgrade"
+)
+
 
 class Versions(NamedTuple):
     own: str | None

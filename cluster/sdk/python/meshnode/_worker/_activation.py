@@ -15,6 +15,7 @@ from .._actors._model import VERSION
 from .._actors._reads import write_in_read
 from .._actors._state import Changes
 from .._actors._turn import KeptParts, Turn, current_turn, report_late_writes
+from .._actors._versions import DEAD_LETTER_WARNING
 from .._derived_keys import deriving
 from .._errors import InvalidOutput, MeshError, TooLarge
 from .._network._connection import Connection, Frame
@@ -333,7 +334,13 @@ class Activation(ActorInstance):
             kept.update(attributes, turn)
 
     def _postpone(self, error: MeshError) -> None:
-        warn_once(f"{self._definition.cls.__name__} leaves the messages of some actors waiting; {error.hint}")
+        name = self._definition.cls.__name__
+        if self._has_lives:
+            warn_once(f"{name} leaves the messages of some actors waiting; {error.hint}")
+        else:
+            warn_once(f"{name} cannot process some messages; {error.hint}. {DEAD_LETTER_WARNING}")
+            # A node of 0.7.0 drops the hint of a fault.
+            error = MeshError(error.code, f"{error.message}. {DEAD_LETTER_WARNING}", hint=error.hint)
         self._send("answer", answer={"id": self._context._envelope["id"], "error": described_error(error)})
         self._has_faulted = True
 

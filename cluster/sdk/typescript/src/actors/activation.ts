@@ -18,7 +18,7 @@ import { InvalidKey } from "./row-keys.ts";
 import { isLateWrite, LATE_WRITE_FIX, LateWrite, seal, sealInstances } from "./seal.ts";
 import { StoredState } from "./state.ts";
 import { ActorContext, checkOpen, type Envelope, type Turn } from "./turn.ts";
-import { Versions } from "./versions.ts";
+import { Versions, withDeadLetterWarning } from "./versions.ts";
 
 export interface ActivateFrame {
   id: number;
@@ -154,7 +154,8 @@ export class Activation {
     let fields: Fields;
     try {
       fields = await running.run(turn, () => this.#handle(turn));
-    } catch (error) {
+    } catch (thrown) {
+      const error = this.#hasLives ? thrown : withDeadLetterWarning(thrown);
       const isFault = !(error instanceof Refusal);
       this.#dropsAhead = isFault;
       if (isFault && !this.#isStopped) running.run(turn, () => this.#log(error));

@@ -71,7 +71,7 @@ export class Life {
   /** Throws unless the mesh can do what `what` names. */
   require(what: string): void {
     if (this.#host.hasLives) return;
-    const hint = "finish the upgrade of the mesh; the message waits until then";
+    const hint = "finish the upgrade of the mesh";
     this.#stopAt(sdkError("newer_state", `${what} needs meshnode 0.8.0 on every node`, { hint }));
   }
 

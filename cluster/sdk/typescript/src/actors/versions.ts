@@ -1,6 +1,18 @@
 // Which stored data this version of an actor's code may use.
 
-import { type MeshError, sdkError } from "../errors.ts";
+import { MeshError, sdkError } from "../errors.ts";
+
+/**
+ * Adds to a `newer_state` fault what a node of 0.7.0 does with it. That node drops the hint of a fault.
+ * No answer makes it postpone a message, and after `stopped` it would run an ephemeral message again.
+ */
+export function withDeadLetterWarning(thrown: unknown): unknown {
+  if (!(thrown instanceof MeshError) || thrown.code !== "newer_state") return thrown;
+  const warning =
+    "A node of 0.7.0 counts this as a failed attempt, so a message can become a dead letter; " +
+    "use 'meshnode deadletters replay' after the upgrade";
+  return sdkError(thrown.code, `${thrown.message}. ${warning}`, { hint: thrown.hint });
+}
 
 export class Versions {
   readonly #own: string | undefined;
