@@ -49,6 +49,10 @@ class Chat(Actor[Lines]):
             self.ctx.destroy()
 
     @method
+    async def postpone(self, text: str) -> None:
+        self.ctx.send(self.me.post(text), after=3600, on_error=self.me.heard())
+
+    @method
     async def request(self, to: str) -> None:
         self.ctx.send(Relay.at(to).echo("refuse"), on_reply=self.me.heard())
 
@@ -85,6 +89,26 @@ class Relay(Actor[Lines]):
     @method
     async def draft(self, text: str, user: str) -> str:
         return self.ctx.start(drafter, text, user=user)
+
+    @method
+    async def remind(self, customer: str) -> None:
+        self.ctx.send(Chat.at("acme", customer, "main").post("late"), after=3600, on_error=self.me.missed())
+
+    async def missed(self) -> None:
+        self.state.lines.append("missed")
+
+    @method(readonly=True)
+    async def read(self) -> list[str]:
+        return self.state.lines
+
+
+@mesh.actor("/chats/{id}")
+class Lobby(Actor[Lines]):
+    """It shares the slots of idempotency keys with `Chat`, but has no user."""
+
+    @method
+    async def echo(self, text: str) -> str:
+        return text
 
 
 class Shelves(BaseModel):

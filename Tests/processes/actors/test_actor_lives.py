@@ -9,6 +9,7 @@ from sdk_support import sockets, spawn_python
 from support import PATIENCE, Mesh, MeshCase, wait_until
 
 NUMBERS = itertools.count()
+CLIENT = "c" * 32
 
 
 class Lives(MeshCase):
@@ -193,6 +194,73 @@ class Lives(MeshCase):
         audit = json.dumps(self.get("/v1/audit")["entries"])
         self.assertIn("/chats/{tenant}/{customer}/{topic}#", audit)
         self.assertNotIn("acme", audit)
+
+    def send_later(self, path, key):
+        headers = {"Meshnode-Delay-Ms": "3600000", "Meshnode-Deadline-Ms": "7200000", "Idempotency-Key": key}
+        response = self.post("send", path, "post", headers, text="x")
+        self.assertEqual(response.status, 202, response.body)
+
+    def erase(self, customer):
+        self.succeed(self.alpha.command("users", "erase", f"acme:{customer}"))
+        prefix = f"/chats/acme/{customer}/"
+        self.assertEqual((self.listed(prefix), self.dead_letters(prefix)), ([], []))
+
+    def test_erasing_a_user_takes_delayed_messages_and_their_repeats(self):
+        topics = "only", "used", "closed", "deleted"
+        keys = {f"/chats/acme/dora/{topic}": f"~{CLIENT}.{slot}.1" for slot, topic in enumerate(topics)}
+        keys["/chats/acme/dora/plain"] = "k"
+        for path, key in keys.items():
+            self.send_later(path, key)
+        self.call("/chats/acme/dora/used", "postpone", text="own")
+        self.call("/chats/acme/dora/closed", "close")
+        self.succeed(self.alpha.command("state", "delete", "/chats/acme/dora/deleted"))
+        self.erase("dora")
+        for path, key in keys.items():
+            self.send_later(path, key)
+            self.assertEqual(self.get(f"/v1/state{path}")["records"], [])
+        self.succeed(self.alpha.command("partitions", "--verify"))
+
+    def test_erasing_a_user_takes_the_key_of_a_batch(self):
+        path = "/chats/acme/bert/main"
+
+        def send():
+            lines = "\n".join(json.dumps({"$method": "post", "args": {"text": text}}) for text in "ab")
+            headers = {"Idempotency-Key": "k", "Meshnode-Batch": "lines"}
+            response = self.alpha.request("POST", f"/v1/send{path}", lines, headers)
+            self.assertEqual(response.status, 202, response.body)
+
+        send()
+        self.assertEqual(self.call(path, "read")[0], ["a", "b"])
+        self.erase("bert")
+        send()
+        self.assertEqual(self.call(path, "read"), [[], []])
+
+    def test_erasing_a_user_leaves_a_slot_that_has_moved_on_to_another_actor(self):
+        path = "/chats/acme/sam/main"
+        partition = self.get(f"/v1/explain{path}")["partition"]
+        lobbies = map("/chats/l{}".format, NUMBERS)
+        lobby = next(each for each in lobbies if self.get(f"/v1/explain{each}")["partition"] == partition)
+        self.call(path, "post", {"Idempotency-Key": f"~{CLIENT}.9.1"}, text="secret")
+        self.call(lobby, "echo", {"Idempotency-Key": f"~{CLIENT}.9.2"}, text="kept")
+        self.erase("sam")
+        self.assertEqual(self.call(lobby, "echo", {"Idempotency-Key": f"~{CLIENT}.9.2"}, text="kept"), "kept")
+
+    def test_the_sender_of_a_deleted_delayed_message_is_called_back(self):
+        for customer in "erased", "deleted":
+            path, relay = f"/chats/acme/{customer}/main", f"/relays/{customer}"
+            self.call(relay, "remind", customer=customer)
+            wait_until("the message waits", lambda path=path: self.get(f"/v1/state{path}")["records"])
+            if customer == "erased":
+                self.erase(customer)
+            else:
+                self.succeed(self.alpha.command("state", "delete", path))
+            wait_until("the sender has the error", lambda relay=relay: self.call(relay, "read") == ["missed"])
+
+    def test_a_delayed_message_of_a_deleted_actor_to_itself_leaves_nothing(self):
+        for path in self.chats():
+            self.call(path, "postpone", text="own")
+            self.succeed(self.alpha.command("state", "delete", path))
+            self.assertEqual((self.listed(path), self.dead_letters(path)), ([], []))
 
     def test_a_large_state_migrates_and_is_restored(self):
         sizes = {

@@ -34,7 +34,8 @@ enum LeadWork: Sendable {
             512 + 2 * (failure.error.cause?.details.utf8.count ?? 0) + (message.envelope.callbacks?.onError?.count ?? 0)
         case .deadLetters(.purgeClosing(let numbers, let closings), _):
             closings.reduce(512 + 8 * numbers.count) { $0 + 128 + $1.letter.path.description.utf8.count }
-        case .grant, .release, .acknowledge, .session, .timer, .deadLetters: 512
+        case .timer(let fired): fired.ending?.outbox.reduce(1_024) { $0 + $1.letter.envelope.byteCount + 128 } ?? 512
+        case .grant, .release, .acknowledge, .session, .deadLetters: 512
         }
     }
 

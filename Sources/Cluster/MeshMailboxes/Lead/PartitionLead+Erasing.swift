@@ -103,8 +103,14 @@ extension PartitionLead {
     private mutating func eraseTimers(_ entries: [StorageEntry], of path: ActorPath) throws(WireError) {
         for entry in entries {
             let timer = try PartitionKeys.timer(of: entry.key, path: path)
+            var fired = TimerFired(path: path, timer: timer, occurrence: 0, effect: .discard)
+            if self.kinds.supportsCurrentFormats, case .delayed = timer,
+                case .delayed(let envelope)? = try? TimerRecord(decoding: entry.value).content
+            {
+                fired.ending = self.ending(of: envelope, at: path)
+            }
             self.slots[path]?.unapplied += 1
-            self.entries.gather(.timer(TimerFired(path: path, timer: timer, occurrence: 0, effect: .discard)))
+            self.entries.gather(.timer(fired))
         }
         let bytes = entries.reduce(0) { $0 + $1.key.count + $1.value.count }
         if entries.count < Erasure.pageCount, bytes < Erasure.pageBytes {
@@ -112,13 +118,27 @@ extension PartitionLead {
         }
     }
 
+    /// Without it, the message's key would wait for an outcome, and its sender for a callback.
+    private mutating func ending(of envelope: Envelope, at path: ActorPath) -> DelayedEnding {
+        let outcome = Outcome.failed(Self.deleted(path))
+        // A plain tell gets no `failure`. That would wake its sender, which may have been erased long ago.
+        let letter = self.reply(to: envelope, from: path, outcome)
+        return DelayedEnding(
+            key: envelope.recordKey, outcome: envelope.recorded(outcome),
+            outbox: letter.map { [OutgoingLetter(to: self.placement.partition(of: $0.path), $0)] } ?? [])
+    }
+
+    /// The SDKs know this text, and do not send the message again under their next derived key.
+    private static func deleted(_ path: ActorPath) -> MeshError {
+        MeshError(
+            .conflict, "\(path) was deleted before it had processed the message",
+            hint: "to send it again, use a new idempotency key", accepted: .yes)
+    }
+
     private mutating func eraseMessages(
         _ entries: [StorageEntry], before ends: [MailboxOffset], of path: ActorPath, over state: PartitionState
     ) throws(WireError) {
-        // The SDKs know this text, and do not send the message again under their next derived key.
-        let error = MeshError(
-            .conflict, "\(path) was deleted before it had processed the message",
-            hint: "to send it again, use a new idempotency key", accepted: .yes)
+        let error = Self.deleted(path)
         let record = state.actor(path)
         var count = 0
         for entry in entries {

@@ -68,6 +68,12 @@ extension PartitionLead {
             self.stepOutbox(.acknowledged(ack), over: state, at: context.now, into: &effects)
         case (.session(let requester), .session(let id)): effects.put(.answer(requester, .session(id)))
         case (.timer(let fired), .timer): self.settled(fired, isApplied: true, at: context.now, into: &effects)
+        case (.timer(let fired), .failure(let outcome, let outbox)):
+            self.settled(fired, isApplied: true, at: context.now, into: &effects)
+            if case .expired = outcome, case .delayed(let id) = fired.timer, let told = fired.ending?.outcome {
+                self.callers.finish(id, told, into: &effects)
+            }
+            self.stepOutbox(.stored(outbox), over: state, at: context.now, into: &effects)
         case (.erasure(let turn), .turn(let outcome)): self.erasedState(of: turn.path, outcome)
         case (.patch(let turn), .turn(let outcome)): self.patched(turn.path, outcome, into: &effects)
         case (.deadLetters(_, let requester), .deadLetters(let numbers)):

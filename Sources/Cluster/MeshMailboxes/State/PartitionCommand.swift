@@ -202,6 +202,8 @@ public struct TimerFired: Hashable, Sendable {
     /// of time zones that a node happens to have.
     public var next: UInt64?
     public var effect: Effect
+    /// Only for `discard`. It waits for the version gate.
+    var ending: DelayedEnding?
 
     public init(path: ActorPath, timer: TimerID, occurrence: LogIndex, next: UInt64? = nil, effect: Effect = .post) {
         self.effect = effect
@@ -210,6 +212,16 @@ public struct TimerFired: Hashable, Sendable {
         self.occurrence = occurrence
         self.next = next
     }
+}
+
+/// What the sender of a delayed message learns when the message is deleted.
+struct DelayedEnding: Hashable, Sendable {
+    /// The message's idempotency key, or the slot that the key names.
+    var key: Fingerprint?
+    /// The answer to a repeated request; nil if none is possible.
+    var outcome: Outcome?
+    /// What tells the sender, if it is an actor.
+    var outbox: [OutgoingLetter]
 }
 
 /// What an operator does with dead letters. They are known by their numbers; who names some by their path looks them up first.

@@ -11,7 +11,12 @@ extension PartitionState {
         if let key = message.idempotency, let refusal = self.claim(key, for: enqueue, of: &entry) {
             return (refusal, nil)
         }
-        if enqueue.isPersonal { self.noteReplyOwner(of: enqueue.letter) }
+        if enqueue.isPersonal {
+            self.noteReplyOwner(of: enqueue.letter)
+        } else if let slot = enqueue.letter.envelope.slot {
+            // The slot's previous message may have gone to an end user's actor.
+            self.forgetReplyOwner(of: slot.record)
+        }
         switch self.post(enqueue.letter, of: &entry) {
         case .queued(let offset, nil): return (.accepted(offset), nil)
         case .queued(let offset, let byteCount?):

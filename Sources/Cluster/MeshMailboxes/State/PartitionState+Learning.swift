@@ -135,7 +135,7 @@ extension PartitionState {
         case .timer: _ = try TimerRecord(decoding: value)
         case .idempotencyKey: _ = try IdempotencyRecord(decoding: value)
         case .keyPage: _ = try IdempotencyPage(decoding: value)
-        case .longReply: break
+        case .longReply, .replyOwner: break
         // Nothing else is asked for.
         default: throw WireError(.unknownKind, at: 0)
         }
@@ -213,7 +213,7 @@ private struct Needs {
             self.add(turn)
         case .fail(let failure):
             self.add(failure.path)
-            self.add(failure.consumption)
+            self.add(consumed: failure.consumption.key)
             switch failure.disposition {
             case .retry, .unburied, .expired(wasTried: true): break
             case .deadLetter, .unheardError, .keptDeadLetter:
@@ -234,6 +234,9 @@ private struct Needs {
             self.add(fired.path)
             self.add(PartitionKeys.timer(fired.path, fired.timer))
             if fired.timer == .savedExpiry { self.add(PartitionKeys.pieceIndex(of: fired.path)) }
+            guard let ending = fired.ending else { break }
+            self.add(consumed: ending.key)
+            self.add(ending.outbox)
         case .deadLetters(.replay(let path, let numbers)):
             self.add(path)
             for number in numbers { self.add(PartitionKeys.deadLetterBody(number)) }
@@ -263,8 +266,8 @@ private struct Needs {
         for letter in letters where letter.destination == self.partition { self.add(letter.letter) }
     }
 
-    private mutating func add(_ consumption: Consumption) {
-        guard let key = consumption.key else { return }
+    private mutating func add(consumed key: Fingerprint?) {
+        guard let key else { return }
         self.add(PartitionKeys.idempotencyKey(key))
         self.consumed.append(key)
     }
@@ -272,7 +275,7 @@ private struct Needs {
     private mutating func add(_ turn: Turn) {
         self.add(turn.path)
         for key in turn.keysOfLife { self.add(key) }
-        for consumption in turn.consumed { self.add(consumption) }
+        for consumption in turn.consumed { self.add(consumed: consumption.key) }
         if case .reads(let reads) = turn.basis {
             for read in reads { self.add(PartitionKeys.value(turn.path, read.key)) }
         }

@@ -80,6 +80,21 @@ extension PartitionState {
         return .fired
     }
 
+    /// Ends a delayed message like a waiting one that is given up. It does nothing if the message has come due.
+    mutating func endDelayed(
+        _ timer: TimerID, of path: ActorPath, with ending: DelayedEnding, entry: inout AppliedEntry
+    ) -> CommandOutcome {
+        guard case .delayed(let id) = timer, let record = self.timer(timer, of: path) else {
+            return .failure(.notQueued, outbox: [])
+        }
+        self.disarm(timer, record, of: path)
+        if let outcome = ending.outcome {
+            self.recent.insert(id, outcome, at: self.totals.logTime)
+            if let key = ending.key { self.keep(outcome, of: id, under: key) }
+        }
+        return .failure(.expired, outbox: self.send(ending.outbox, of: &entry))
+    }
+
     mutating func discard(_ timer: TimerID, of path: ActorPath) {
         if let record = self.timer(timer, of: path) { self.disarm(timer, record, of: path) }
     }

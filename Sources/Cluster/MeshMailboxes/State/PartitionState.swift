@@ -149,7 +149,9 @@ public struct PartitionState: ReplicatedState {
         case .deliver(let delivery): return .delivery(self.deliver(delivery, of: &entry))
         case .outboxAck(let ack): return .outboxAck(self.acknowledge(ack))
         case .openSession: return .session(self.openSession(of: entry))
-        case .timerFired(let fired): return .timer(self.fire(fired, of: &entry))
+        case .timerFired(let fired):
+            guard let ending = fired.ending else { return .timer(self.fire(fired, of: &entry)) }
+            return self.endDelayed(fired.timer, of: fired.path, with: ending, entry: &entry)
         case .deadLetters(.replay(let path, let numbers)):
             return .deadLetters(self.replay(numbers, to: path, of: &entry))
         case .deadLetters(.purge(let numbers)): return .deadLetters(self.purge(numbers))

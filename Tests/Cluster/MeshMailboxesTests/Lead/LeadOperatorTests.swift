@@ -84,6 +84,23 @@ struct LeadOperatorTests {
         #expect(group.record(of: "/hosted/a") ?? ActorRecord() == ActorRecord())
     }
 
+    @Test("a repeat of an erased delayed message learns that it was deleted, also from the next leader")
+    func erasesDelayed() {
+        let group = LeadGroup.ready(replicas: 2, kinds: TestKinds(mailboxLimit: 1_000))
+        group.submit(group.letter(1, to: "/inline/a", asks: false, key: 7, body: [1], notBefore: group.wall + 5_000))
+        group.settle()
+        group.request(.erase(path("/inline/a"), Self.requester))
+        group.pass(.seconds(10))
+        #expect(group.answers(to: Self.requester.number) == [.erased])
+        group.elect(1)
+        group.submit(group.letter(2, to: "/inline/a", key: 7, body: [1]))
+        group.settle()
+        #expect(group.error(to: 2)?.message == "/inline/a was deleted before it had processed the message")
+        for node in group.nodes {
+            #expect(node.replica.state.totals.messages == 0 && node.replica.state.totals.timers == 0)
+        }
+    }
+
     @Test("a message that arrives during an erasure finds an empty state")
     func arrivesMeanwhile() {
         let group = LeadGroup.ready()

@@ -21,6 +21,7 @@ extension PartitionCommand {
         case timerCoalesced = 20
         case timerDiscarded = 21
         case timerTracked = 22
+        case delayedEnded = 29
     }
 }
 
@@ -140,13 +141,17 @@ extension PartitionCommand {
                 case .post: .timerFired
                 case .coalesce: .timerCoalesced
                 case .track: .timerTracked
-                case .discard: .timerDiscarded
+                case .discard: fired.ending == nil ? .timerDiscarded : .delayedEnded
                 }
             writer.write(kind.rawValue)
             writer.write(fired.path)
             writer.write(fired.timer)
             writer.write(fired.occurrence)
             writer.write(optional: fired.next)
+            guard kind == .delayedEnded, let ending = fired.ending else { break }
+            writer.write(optional: ending.key)
+            writer.write(ending.outcome)
+            writer.write(ending.outbox)
         case .deadLetters(.replay(let path, let numbers)):
             writer.write(Kind.replay.rawValue)
             writer.write(path)
@@ -228,21 +233,26 @@ extension WireReader {
                     destination: Partition(index: try self.read()), stream: try self.read(), through: try self.read(),
                     bytesThrough: try self.read()))
         case .openSession: return .openSession
-        case .timerFired: return try self.timerFired(.post)
-        case .timerCoalesced: return try self.timerFired(.coalesce)
-        case .timerTracked: return try self.timerFired(.track)
-        case .timerDiscarded: return try self.timerFired(.discard)
+        case .timerFired: return .timerFired(try self.timerFired(.post))
+        case .timerCoalesced: return .timerFired(try self.timerFired(.coalesce))
+        case .timerTracked: return .timerFired(try self.timerFired(.track))
+        case .timerDiscarded: return .timerFired(try self.timerFired(.discard))
+        case .delayedEnded:
+            var fired = try self.timerFired(.discard)
+            fired.ending = DelayedEnding(
+                key: try self.optionalFingerprint(), outcome: try self.optionalOutcome(),
+                outbox: try self.outgoingLetters())
+            return .timerFired(fired)
         case .replay: return .deadLetters(.replay(try self.actorPath(), try self.deadLetterNumbers()))
         case .purge: return .deadLetters(.purge(try self.deadLetterNumbers()))
         case .purgeClosing: return .deadLetters(.purgeClosing(try self.deadLetterNumbers(), try self.outgoingLetters()))
         }
     }
 
-    private mutating func timerFired(_ effect: TimerFired.Effect) throws(WireError) -> PartitionCommand {
-        .timerFired(
-            TimerFired(
-                path: try self.actorPath(), timer: try self.timerID(), occurrence: try self.read(),
-                next: try self.optional(), effect: effect))
+    private mutating func timerFired(_ effect: TimerFired.Effect) throws(WireError) -> TimerFired {
+        TimerFired(
+            path: try self.actorPath(), timer: try self.timerID(), occurrence: try self.read(),
+            next: try self.optional(), effect: effect)
     }
 
     private mutating func enqueue() throws(WireError) -> Enqueue {

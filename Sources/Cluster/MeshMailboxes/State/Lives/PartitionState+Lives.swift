@@ -126,10 +126,13 @@ extension PartitionState {
         self.buffer.deleteAll(PartitionKeys.endedLives(of: path))
         let blank = MeshCore.Outcome.failed(
             MeshError(.notFound, "the reply to this message was erased with its actor's user", accepted: .yes))
-        for key in replies {
+        let owner = Array(path.description.utf8)
+        let mayHaveMessages = self.actors[path].isBusy || self.actors[path].timerCount > 0
+        // A slot may have moved on to another actor since its key was found.
+        for key in replies where self.buffer[PartitionKeys.replyOwner(key)] == owner {
             if var record = self.idempotencyRecord(key) {
-                // The message has come after the erasure, and waits.
-                guard record.outcome != nil || record.slot?.isFree == true else { continue }
+                // A message that has come after the erasure still waits. The key of a batch never gets an outcome.
+                if mayHaveMessages, record.outcome == nil, record.slot?.isFree != true { continue }
                 record.outcome = blank
                 self.store(record, under: key)
                 self.recent.replace(record.id, with: blank)
@@ -149,7 +152,7 @@ extension Turn {
         self.changes.lazy.compactMap(LifeChange.init).flatMap { change -> [[UInt8]] in
             switch change {
             case .dropState, .leaveTimers: []
-            case .erase(let replies): replies.map(PartitionKeys.idempotencyKey)
+            case .erase(let replies): replies.map(PartitionKeys.idempotencyKey) + replies.map(PartitionKeys.replyOwner)
             case .end, .save, .stage: [PartitionKeys.pieceIndex(of: self.path)]
             case .migrate(let count):
                 [PartitionKeys.pieceIndex(of: self.path)]
