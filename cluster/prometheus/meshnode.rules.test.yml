@@ -342,5 +342,5 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: "1 workers or models cannot start, or keep crashing"
-              description: "`meshnode status` names them, with their last output."
+              description: "`meshnode status` names them, and `meshnode logs --all` has their output."
       - {eval_time: 5m, alertname: MeshnodeReplicasFailing}

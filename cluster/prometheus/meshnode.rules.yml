@@ -90,7 +90,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} workers or models cannot start, or keep crashing"
-          description: "`meshnode status` names them, with their last output."
+          description: "`meshnode status` names them, and `meshnode logs --all` has their output."
 
       - alert: MeshnodeRunsStalled
         expr: sum by (agent) (meshnode_runs_stalled) > 0

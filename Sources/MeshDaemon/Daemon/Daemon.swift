@@ -220,7 +220,8 @@ package struct Daemon: Sendable {
         let projects = self.installProjects(agents, workers)
         let shared = self.installSharedState(workers.hub) + [ProjectRoutes(projects)]
         let logErasure = LogErasure(
-            agents, try tools.memory(), journal: self.journal, network: self.network, runtime: self.runtime)
+            agents, try tools.memory(), journal: self.journal, network: self.network, runtime: self.runtime,
+            serving: self.serving)
         self.runtime.install(MeshExtension(services: [logErasure]))
         let memoryRoutes = MemoryRoutes(agents, tools, eraseLogs: logErasure.eraseEverywhere)
         self.warnIfForeign(self.mesh.given)

@@ -7,6 +7,7 @@ internal import MeshKnowledge
 internal import MeshMembership
 internal import MeshPlacement
 internal import MeshRuntime
+internal import MeshServing
 internal import MeshTransport
 internal import MeshWorkers
 internal import Synchronization
@@ -27,17 +28,22 @@ final class LogErasure: MeshService {
     private let journal: EventJournal
     private let network: MeshNetwork
     private let runtime: Runtime
+    private let serving: ServingService
     /// The last erasure that this log is known to be free of.
     private let handled = Mutex<String?>(nil)
 
     var name: String { "logs.erasure" }
 
-    init(_ engine: Engine, _ memory: MemoryService, journal: EventJournal, network: MeshNetwork, runtime: Runtime) {
+    init(
+        _ engine: Engine, _ memory: MemoryService, journal: EventJournal, network: MeshNetwork, runtime: Runtime,
+        serving: ServingService
+    ) {
         self.engine = engine
         self.memory = memory
         self.journal = journal
         self.network = network
         self.runtime = runtime
+        self.serving = serving
     }
 
     func receive(notice: [UInt8]) {}
@@ -90,6 +96,8 @@ final class LogErasure: MeshService {
             if let run { gone.insert(run) }
         }
         let personal = self.engine.mesh.definitions(ofKind: WorkerActorSpec.kind).compactMap(\.userTemplate)
+        // This comes first, since a replica that fails in between logs what it has kept.
+        self.serving.forgetOutput()
         self.journal.removeLogs { line in
             let paths = ["path", "actor"].compactMap { line[$0].flatMap { try? ActorPath($0) } }
             if paths.contains(where: { path in personal.contains { $0.user(of: path) != nil } }) { return true }

@@ -81,5 +81,12 @@ final class Rollouts: Sendable {
 
 extension ServingService {
     /// Must be called before `run`.
-    public func attach(_ fleet: any WorkerFleet) { self.rollouts.fleet.withLock { $0 = fleet } }
+    public func attach(_ fleet: any WorkerFleet) {
+        self.rollouts.fleet.withLock { $0 = fleet }
+        // A worker gets work at once, and may crash on it before its replica counts as ready.
+        fleet.hub.observeAttaches { [supervisor = self.supervisor] worker in
+            guard let id = worker.replica.flatMap({ Int($0) }), let replica = supervisor[id] else { return }
+            if replica.deployment.name == worker.worker { replica.hasServed = true }
+        }
+    }
 }

@@ -95,6 +95,11 @@ public final class ServingService: Sendable {
         self.supervisor.replicas.filter { !$0.hasEnded }.reduce(0) { $0 + $1.entry.bytes * $1.entry.devices.count }
     }
 
+    /// Forgets the output that this node's replicas would log if they failed. It may quote a user who is now erased.
+    public func forgetOutput() {
+        for replica in self.supervisor.replicas where replica.hasServed { replica.program?.forgetOutput() }
+    }
+
     /// Removes the oldest downloaded file that no replica on this node uses, and returns its path.
     public func dropIdleDownload() async -> String? {
         try? await NIOThreadPool.singleton.runIfActive {

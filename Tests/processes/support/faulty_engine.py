@@ -5,6 +5,7 @@ usage: faulty_engine.py PORT DIRECTORY
 The file DIRECTORY/PID names its fault: `error` answers 500, `cut` breaks off each answer, and `embeddings` answers 500
 except at /v1/embeddings. A request with `provoke` gets a 500. One with `hold` streams while DIRECTORY/hold exists, and
 meanwhile test requests wait, as they do when all slots are taken: those for one token, and repeated ones.
+With the fault `echo` it prints each request, and with `quote` it answers 500 with the request.
 """
 
 import json
@@ -27,6 +28,10 @@ class Handler(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         body = self.rfile.read(int(self.headers["Content-Length"]))
         fault = FAULT.read_text() if FAULT.exists() else ""
+        if fault == "echo":
+            print("ValueError:", body.decode(), flush=True)
+        if fault == "quote":
+            return self.answer(500, body)
         if b"provoke" in body or fault == "error" or (fault == "embeddings" and self.path != "/v1/embeddings"):
             return self.answer(500)
         while HOLD.exists() and (json.loads(body).get("max_tokens") == 1 or body in SEEN):
@@ -45,11 +50,11 @@ class Handler(BaseHTTPRequestHandler):
             self.wfile.write(b"0\r\n\r\n")
         return None
 
-    def answer(self, status: int) -> None:
+    def answer(self, status: int, body: bytes = b"{}") -> None:
         self.send_response(status)
-        self.send_header("Content-Length", "2")
+        self.send_header("Content-Length", str(len(body)))
         self.end_headers()
-        self.wfile.write(b"{}")
+        self.wfile.write(body)
 
     def event(self, text: str) -> None:
         line = f"data: {json.dumps({'choices': [{'index': 0, 'delta': {'content': text}}]})}\n\n".encode()

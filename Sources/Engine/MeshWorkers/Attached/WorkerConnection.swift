@@ -354,6 +354,7 @@ final class WorkerConnection: Sendable {
         view.ordered = isOrdered ? true : nil
         view.features = self.features.isEmpty ? nil : self.features
         view.diagnostics = self.hasDiagnostics ? true : nil
+        self.hub.state.withLock { $0.attachObserver }?(view)
         // Other nodes hear first, so that a call through any of them finds the worker once it was welcomed.
         var announced = view
         announced.busy = view.slots

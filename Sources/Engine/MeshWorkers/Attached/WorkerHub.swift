@@ -40,6 +40,7 @@ public final class WorkerHub: Sendable {
         /// The workers that take work, with their inactive agents.
         var roster: [String: [String]] = [:]
         var onDeath: (@Sendable (Death) -> Void)?
+        var attachObserver: (@Sendable (WorkerView) -> Void)?
         var pipes: PipeService?
         var queued: (@Sendable () -> [WorkerTarget: Int])?
         var oldCode = OldCode()
@@ -88,6 +89,11 @@ public final class WorkerHub: Sendable {
     public var onDeath: (@Sendable (Death) -> Void)? {
         get { self.state.withLock { $0.onDeath } }
         set { self.state.withLock { $0.onDeath = newValue } }
+    }
+
+    /// `observer` gets each worker that attaches to this node, before the worker can get any work.
+    package func observeAttaches(_ observer: @escaping @Sendable (WorkerView) -> Void) {
+        self.state.withLock { $0.attachObserver = observer }
     }
 
     public var workers: [WorkerView] {

@@ -51,6 +51,19 @@ public final class SupervisedProgram: Sendable {
         self.output.withLock { $0.errors = [] }
     }
 
+    /// Forgets the lines and the errors that it has written so far.
+    public func forgetOutput() { self.output.withLock { ($0.lines, $0.errors) = ([], []) } }
+
+    /// Logs its errors and its last lines, unless the log has had all of its output.
+    public func logLastOutput(to logger: Logger) {
+        guard !self.isLogged.load(ordering: .relaxed) else { return }
+        // With the lock held, no line reaches the log after `forgetOutput` has returned.
+        self.output.withLock { output in
+            let errors = output.errors.filter { error in !output.lines.contains { $0.contains(error) } }
+            for line in errors + output.lines { logger.warning("\(Secrets.redactor.redact(line))") }
+        }
+    }
+
     /// Sends SIGTERM to the program, which is expected to end its children.
     public func terminate() { try? self.execution.send(signal: .terminate, toProcessGroup: false) }
 

@@ -28,7 +28,9 @@ extension EngineFaults {
 
     /// Requests for the shortest answer, one embedding or one score.
     private static func standardRequests(to name: String) -> [Sample] {
-        func sample(_ path: String, _ body: JSONValue) -> Sample { Sample(path: path, body: JSON.encode(body)) }
+        func sample(_ path: String, _ body: JSONValue) -> Sample {
+            Sample(path: path, body: JSON.encode(body), isStandard: true)
+        }
         let model = JSONValue.string(name)
         let messages: JSONValue = [["role": "user", "content": "Hello"]]
         return [

@@ -10,6 +10,8 @@ final class EngineFaults: Sendable {
         var body: [UInt8]
         /// How long the engine once took for its answer.
         var duration = Duration.zero
+        /// False for a caller's request, which the engine's error may quote.
+        var isStandard = false
     }
 
     private struct State {

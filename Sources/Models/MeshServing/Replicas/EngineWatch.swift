@@ -101,7 +101,9 @@ struct EngineWatch: Sendable {
                 let timeout = Self.sampleTimeout + sample.duration * 2
                 let (status, words) = try await withTimeout(timeout) { try await self.send(sample, to: address) }
                 if 200..<300 ~= status { return nil }
-                failure = EngineFaults.isFault(status: status) ? "\(status) \(printable(words))" : nil
+                // The reason goes to the ledger, which no erasure reaches.
+                let reason = sample.isStandard ? "\(status) \(printable(words))" : failure ?? "\(status)"
+                failure = EngineFaults.isFault(status: status) ? reason : nil
             } catch is TimedOut {
                 failure = "its answer did not end in time"
             } catch {

@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshWorkers
 internal import Synchronization
 
 /// A replica on this node, as its runner, the supervisor and its requests see it.
@@ -20,6 +21,8 @@ final class LocalReplica: Sendable {
         var progress = "starting"
         /// Set when it is to stop: the time by which its work must end.
         var stopBy: ContinuousClock.Instant?
+        var program: SupervisedProgram?
+        var hasServed = false
         var requests = 0
         /// Decaying sums over recent responses.
         var tokens = 0.0
@@ -71,6 +74,18 @@ final class LocalReplica: Sendable {
     var progress: String {
         get { self.state.withLock { $0.progress } }
         set { self.state.withLock { $0.progress = newValue } }
+    }
+
+    /// Its process, while that runs.
+    var program: SupervisedProgram? {
+        get { self.state.withLock { $0.program } }
+        set { self.state.withLock { $0.program = newValue } }
+    }
+
+    /// Whether its output may quote an end user: an engine has had a request, or a worker has attached.
+    var hasServed: Bool {
+        get { self.state.withLock { $0.hasServed } }
+        set { self.state.withLock { $0.hasServed = newValue } }
     }
 
     var hasEnded: Bool { if case .ended = self.phase { true } else { false } }
@@ -132,6 +147,7 @@ final class LocalReplica: Sendable {
         self.state.withLock { state in
             guard case .ready(let port?) = state.phase, state.stopBy == nil else { return nil }
             state.requests += 1
+            state.hasServed = true
             return port
         }
     }

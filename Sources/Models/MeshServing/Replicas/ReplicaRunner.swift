@@ -170,22 +170,21 @@ struct ReplicaRunner: Sendable {
         do throws(HandlerStartError) {
             failure = try await SupervisedProgram.run(exec, guardian: self.host.guardian, logger: self.logger) {
                 program in
+                self.replica.program = program
+                defer { self.replica.program = nil }
                 do {
                     try await self.unlessInterrupted(program, timeout: self.deployment.startTimeout, untilReady)
                     // Engines write several lines for each request.
                     if port != nil { program.stopLogging() }
+                    // A worker may have attached to another node, or without naming its replica.
+                    if port == nil { self.replica.hasServed = true }
                     self.replica.phase = .ready(port: port)
                     self.logger.info("a replica is ready")
                     self.onChange()
                     try await self.unlessInterrupted(program) { try await watch.run() }
                 } catch let failure as ReplicaFailure {
                     self.replica.stop()
-                    let last = await program.kill()
-                    // An engine with several processes ends with the traceback of the first, far below the cause.
-                    let errors =
-                        port == nil ? [] : program.errors.filter { error in !last.contains { $0.contains(error) } }
-                    return failure.reason + Self.quote(errors, as: "earlier errors", countMax: 900)
-                        + Self.quote(last, as: "last output", countMax: errors.isEmpty ? 1_200 : 700)
+                    return await self.kill(program, after: failure)
                 } catch {
                     await self.finish(program)
                 }
@@ -197,6 +196,22 @@ struct ReplicaRunner: Sendable {
             throw ReplicaFailure("\(error.message); install it on that node, or correct \(field)")
         }
         if let failure { throw ReplicaFailure(failure) }
+    }
+
+    /// Returns the reason for the ledger.
+    ///
+    /// An erasure cleans the log but not the ledger, so the reason quotes only a program that has served nobody.
+    private func kill(_ program: SupervisedProgram, after failure: ReplicaFailure) async -> String {
+        let last = await program.kill()
+        guard !self.replica.hasServed else {
+            program.logLastOutput(to: self.logger)
+            return failure.reason + "; 'meshnode logs --all' shows its output"
+        }
+        // An engine with several processes ends with the traceback of the first, far below the cause.
+        let errors =
+            self.deployment.model == nil ? [] : program.errors.filter { error in !last.contains { $0.contains(error) } }
+        return failure.reason + Self.quote(errors, as: "earlier errors", countMax: 900)
+            + Self.quote(last, as: "last output", countMax: errors.isEmpty ? 1_200 : 700)
     }
 
     /// Runs `work` until the replica is to stop, the program ends, or the timeout passes.
