@@ -102,7 +102,8 @@ report_checks() {
     grep -h '^SKIPPED' "$records"/*.log | cut -c 1-240 | sed '1i\\' || true
     [[ -z "$failures" ]] || echo "$failures"
     echo
-    if ((status == 0)); then
+    # After a signal, the status is that of the last command that had ended.
+    if ((status == 0)) && [[ -n "$has_ended" ]]; then
         echo "$0: every step passed."
     elif [[ -n "$has_ended" ]]; then
         echo "$0: FAILED."
