@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
-import { ActorStore, Client } from "../src/index.ts";
+import { ActorStore, Client, MeshError } from "../src/index.ts";
 import { startTestMesh } from "../src/testing.ts";
 import { actor, agent, method, table } from "../src/worker/index.ts";
 import { until } from "./helpers.ts";
@@ -179,6 +179,38 @@ test("a store says why it is still loading, and keeps trying", async () => {
   await until("it has loaded", () => store.getSnapshot().status === "ready");
   leave();
   assert.deepEqual(store.getSnapshot(), { status: "ready", value: [] });
+});
+
+test("a store and a listener try again if the first token fails, unless the user has signed out", async (context) => {
+  const address = room.at("tokens", "a");
+  const { token } = await mesh.createToken({ actors: [address], user: "ann" });
+  const pageWith = (first: () => string) => {
+    let calls = 0;
+    return new Client({ url, token: () => (calls++ ? token : first()) });
+  };
+  const storeOf = (page: Client) => {
+    const load = (options: { withPosition: true }) => page.actor(room, "tokens", "a").page({}, options);
+    const store = new ActorStore(page, address, { load, reduce: (lines) => lines });
+    context.after(store.subscribe(() => {}));
+    return store;
+  };
+  const store = storeOf(pageWith(() => "Internal Server Error"));
+  assert.match(String(await until("it shows the error", () => store.getSnapshot().error)), /check `response.ok`/);
+  await until("it has loaded", () => store.getSnapshot().status === "ready");
+  const ended = storeOf(
+    pageWith(() => {
+      throw new MeshError("signed_out");
+    }),
+  );
+  await until("it has failed", () => ended.getSnapshot().status === "failed");
+
+  const chat = mesh.actor(room, "tokens", "a");
+  const { position: after } = await chat.post({ text: "0" }, { withPosition: true });
+  await chat.post({ text: "1" });
+  const events = pageWith(() => "").events(address, { after });
+  assert.equal((await events.next()).value?.data, "1");
+  await events.return(undefined);
+  await assert.rejects(new Client({ url, token: () => "" }).events(address).next(), /returned an empty text/);
 });
 
 test("a token's promise is refused with the fix", () => {

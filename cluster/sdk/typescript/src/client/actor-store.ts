@@ -7,6 +7,7 @@ import { checkOptions } from "../worker/options.ts";
 import type { ActorEvent } from "./actor-reads.ts";
 import type { Client } from "./client.ts";
 import { Deadline } from "./deadline.ts";
+import { isPassingTokenFailure } from "./token.ts";
 
 export interface ActorStoreOptions<Value> {
   /** Calls a method that reads the value, with these options. It is called again after a gap. */
@@ -96,7 +97,7 @@ export class ActorStore<Value> {
         this.#position = undefined;
         const code = error instanceof MeshError && isFromSdk(error) ? error.code : undefined;
         if (code === "gap") continue;
-        if (code !== "timeout" && code !== "connection_failed") {
+        if (code !== "timeout" && code !== "connection_failed" && !isPassingTokenFailure(error)) {
           return this.#show({ status: "failed", value: this.#snapshot.value, error });
         }
         this.#show({ status: "loading", value: this.#snapshot.value, error });

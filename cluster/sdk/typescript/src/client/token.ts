@@ -1,8 +1,13 @@
-import { sdkError } from "../errors.ts";
+import { isFromSdk, MeshError, sdkError } from "../errors.ts";
 import { Deadline } from "./deadline.ts";
 
 /** Gets a new token, usually from the application's backend. */
 export type TokenSource = () => string | Promise<string>;
+
+const passing = new WeakSet<MeshError>();
+
+/** Whether the function `token` has failed, and may succeed later. Only a `MeshError` of its own is final. */
+export const isPassingTokenFailure = (error: unknown): boolean => error instanceof MeshError && passing.has(error);
 
 /** A token that is fetched when it is first needed, again before a browser's connection would expire, and after a node has refused it. */
 export class RenewedToken {
@@ -18,7 +23,9 @@ export class RenewedToken {
   current(): Promise<string> {
     this.#current ??= this.#fetch().catch((cause) => {
       this.#current = undefined;
-      throw sdkError("connection_denied", `cannot get a token: ${cause?.message ?? cause}`, { cause });
+      const error = sdkError("connection_denied", `cannot get a token: ${cause?.message ?? cause}`, { cause });
+      if (!(cause instanceof MeshError) || isFromSdk(cause)) passing.add(error);
+      throw error;
     });
     return this.#current;
   }
@@ -41,6 +48,14 @@ export class RenewedToken {
   async #fetch(): Promise<string> {
     const token = await new Deadline("the function `token`", {}).within(this.#source());
     if (typeof token === "string" && /^[!-~]+$/.test(token)) return token;
-    throw new TypeError("the function `token` must return the token as a string");
+    throw new TypeError(`the function \`token\` has returned ${flawOf(token)}`);
   }
+}
+
+/** It does not quote the value, which may contain a token. */
+function flawOf(token: unknown): string {
+  if (typeof token !== "string")
+    return `${token === null ? "null" : `a value of the type ${typeof token}`}, not a string`;
+  const found = token ? "a text with whitespace or characters that no token has" : "an empty text";
+  return `${found}; if that is an error page, check \`response.ok\` and throw`;
 }

@@ -1,6 +1,6 @@
 // Requests and server-sent events to a list of nodes, with failover.
 
-import { fromActor, fromWire, isFromSdk, MeshError, sdkError, type WireError } from "../errors.ts";
+import { fromActor, fromWire, MeshError, sdkError, type WireError } from "../errors.ts";
 import { connectionHint, findNodes, NO_NODE_HINT, type NodeAddress, type NodeOptions } from "../nodes.ts";
 import { decode } from "../values.ts";
 import { Attempt, type Outgoing, type Reply, Unanswered } from "./attempt.ts";
@@ -10,7 +10,7 @@ import { isStream } from "./fetch.ts";
 import { recorded } from "./keys.ts";
 import { EventParser, type ServerEvent } from "./server-events.ts";
 import { Slots } from "./slots.ts";
-import type { RenewedToken } from "./token.ts";
+import { isPassingTokenFailure, type RenewedToken } from "./token.ts";
 import type { RunEvent } from "./types.ts";
 
 export interface Request {
@@ -253,9 +253,11 @@ export class Transport {
 
   /** A listener outlasts a backend that is down. Only a `MeshError` of the function `token` itself ends it. */
   #awaitToken(token: Promise<string>, { isListener }: Request, deadline: Deadline): Promise<string> {
-    if (!isListener || !this.#carrier.hasConnected) return deadline.within(token);
+    if (!isListener) return deadline.within(token);
     const failed = (error: MeshError) => {
-      throw error.cause instanceof MeshError && !isFromSdk(error.cause) ? error : new Setback(error, "busy", true);
+      if (!isPassingTokenFailure(error)) throw error;
+      // A function that has never worked may be wrong, so the listener reports its error after a few tries.
+      throw this.#carrier.hasConnected ? new Setback(error, "busy", true) : new Setback(error, "unreachable", false);
     };
     return deadline.within(token.catch(failed));
   }
