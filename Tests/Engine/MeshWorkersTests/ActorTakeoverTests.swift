@@ -11,6 +11,13 @@ private func code(_ version: String, _ schema: String, migrates: Bool = false) t
     return try JSON.decode(ActorContract.self, from: json.utf8)
 }
 
+/// Code with the table `bids`, whose rows have this schema.
+private func tableCode(_ version: String, _ schema: String, migrates: Bool = false) throws -> ActorContract {
+    let table = #"{"name": "bids", "key": "integer", "schema": \#(schema), "migrates": \#(migrates)}"#
+    let json = #"{"version": "\#(version)", "methods": [], "migrates": false, "tables": [\#(table)]}"#
+    return try JSON.decode(ActorContract.self, from: json.utf8)
+}
+
 /// The stored spec of an actor that has had these contracts, in this order.
 private func storedSpec(after contracts: [ActorContract]) throws -> WorkerActorSpec {
     var spec = WorkerActorSpec(name: "account", worker: nil)
@@ -60,11 +67,47 @@ struct ActorTakeoverTests {
 
     @Test("a table's migration bars a rollback, and leaves the states migrated")
     func rowMigration() throws {
-        let json = #"{"version": "2", "methods": [], "migrates": false, "migrates_rows": true}"#
-        let history = [try code("1", euros), try JSON.decode(ActorContract.self, from: json.utf8)]
+        let history = [try tableCode("1", euros), try tableCode("2", euros, migrates: true)]
         let (rules, spec) = (try takeover(after: history), try storedSpec(after: history))
         #expect(rules.obstacle(to: "1") != nil)
         #expect(!spec.isUnmigrated(storedBy: "1", hasKeys: true))
+    }
+
+    @Test("a row may lose a field or require a new one only in a new version in which its table migrates")
+    func rowFields() throws {
+        let rules = try takeover(after: [tableCode("1", euros)])
+        let required = #"{"properties": {"euros": {}, "note": {}}, "required": ["note"]}"#
+        let changes = [(cents, "'euros' of the table 'bids'"), (required, "'note', which the stored rows")]
+        for (schema, reason) in changes {
+            let refused = try [
+                tableCode("1", schema), tableCode("2", schema), tableCode("1", schema, migrates: true),
+            ]
+            for next in refused {
+                #expect(refusal(of: next, by: .deploy, rules).contains(reason))
+                #expect(refusal(of: next, by: .worker, rules).contains(reason))
+            }
+            let migrating = try tableCode("2", schema, migrates: true)
+            #expect(refusal(of: migrating, by: .deploy, rules).isEmpty)
+        }
+        let added = try tableCode("1", #"{"properties": {"euros": {}, "note": {}}}"#)
+        #expect(refusal(of: added, by: .deploy, rules).isEmpty)
+        var migratingState = try code("2", euros, migrates: true)
+        migratingState.tables = try tableCode("2", cents).tables
+        #expect(refusal(of: migratingState, by: .deploy, rules).contains("'bids'"))
+    }
+
+    @Test("a table's migration stays, since a read does not store the converted row", arguments: [true, false])
+    func keptRowMigration(dropsField: Bool) throws {
+        let schema = dropsField ? cents : euros
+        let second = try tableCode("2", schema, migrates: true)
+        let rules = try takeover(after: [tableCode("1", euros), second])
+        for version in ["2", "3"] {
+            let (without, with) = (try tableCode(version, schema), try tableCode(version, schema, migrates: true))
+            #expect(refusal(of: without, by: .deploy, rules).contains(dropsField ? "'euros'" : "'bids'"))
+            #expect(refusal(of: with, by: .deploy, rules).isEmpty)
+        }
+        let (withoutEarlierRows, third) = (try takeover(after: [second]), try tableCode("3", schema))
+        #expect(refusal(of: third, by: .deploy, withoutEarlierRows).isEmpty)
     }
 
     @Test("older code may use the states of a version that adds a field, but not of one that renames it")

@@ -17,6 +17,15 @@ struct TableRowsTests {
         return TableRows(table: ActorTable<String, Value>("notes"), isDeclared: true, turn: turn)
     }
 
+    @Test("a table declares its migration, whose error names the table and the row")
+    func failedMigration() {
+        let table = ActorTable<String, Note>("notes") { _, _ in throw ActorRefusal("odd", "no amount") }
+        #expect(table.contract["migrates"]?.bool == true)
+        let rows = TableRows(table: table, isDeclared: true, turn: self.table(of: Note.self).turn)
+        let error = #expect(throws: AgentError.self) { try rows.value(of: ["key": "a", "value": 1, "version": "1"]) }
+        #expect(error?.message == #"migrate has failed for the row "a" in 'notes' of /notes/a: no amount"#)
+    }
+
     @Test("a put keeps the unknown fields and the newer version of a row that the turn has read")
     func safeRollback() throws {
         let turn = TurnRows(

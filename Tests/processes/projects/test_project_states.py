@@ -23,10 +23,36 @@ class Account(Actor[Wallet]):
         return self.state.{field}
 """
 TO_CENTS = 'def migrate(self, state, from_version): return {"cents": state["euros"] * 100}'
+AUCTION = """
+from pydantic import BaseModel
+from meshnode import Actor, Mesh, Table, method
+
+mesh = Mesh()
+
+class Lot(BaseModel):
+    title: str = ""
+
+class Bid(BaseModel):
+    {fields}
+
+@mesh.actor("/auctions/{{id}}", version={version!r})
+class Auction(Actor[Lot]):
+    bids = Table(int, Bid, migrate={migrate})
+
+    @method
+    async def bid(self, bid: Bid) -> list[Bid]:
+        self.bids.put(len(await self.bids.list()), bid)
+        return [each for _, each in await self.bids.list()]
+"""
 
 
 def files(version: str, field: str, more: str = "", migrate: str = "") -> dict[str, str]:
     source = SOURCE.format(version=version, field=field, more=more, migrate=migrate)
+    return {"shop.py": source, "meshnode.deploy.yaml": "replicas: {min: 1}"}
+
+
+def auction(fields: str, version: str | None = None, migrate: str | None = None) -> dict[str, str]:
+    source = AUCTION.format(fields=fields, version=version, migrate=migrate)
     return {"shop.py": source, "meshnode.deploy.yaml": "replicas: {min: 1}"}
 
 
@@ -41,6 +67,16 @@ class ProjectStates(ProjectCase):
         self.fail_to_deploy(files("2", "euros"), "stored field 'note'", "with a migrate", f"and runs version {second}")
         self.succeed(self.node.command("rollback", "shop"))
         self.assertEqual(self.add(1), 8)
+
+    def test_a_row_changes_its_fields_only_with_a_migrate_that_stays(self) -> None:
+        self.deploy(auction("amount: float"))
+        self.request("POST", "/v1/call/auctions/a?method=bid", {"bid": {"amount": 1.5}})
+        self.fail_to_deploy(auction("cents: int = 0"), "field 'amount' of the table 'bids'", "the table a migrate")
+        self.fail_to_deploy(auction("amount: float; cents: int"), "requires the field 'cents'", "table 'bids'")
+        self.deploy(auction("cents: int", "2", 'lambda bid, _: {"cents": round(bid["amount"] * 100)}'))
+        self.fail_to_deploy(auction("cents: int", "2"), "no migrate for the table 'bids'", "'amount'")
+        bids = self.request("POST", "/v1/call/auctions/a?method=bid", {"bid": {"cents": 200}})
+        self.assertEqual(bids, [{"cents": 150}, {"cents": 200}])
 
     def test_a_rollback_across_a_migration_needs_force_and_its_messages_wait(self) -> None:
         self.deploy(files("1", "euros"))

@@ -55,8 +55,6 @@ public struct ActorContract: Codable, Hashable, Sendable {
     public var watchable: Bool?
     /// Whether the code has a migration. Nil if its SDK does not say.
     var migrates: Bool?
-    /// Whether a table has a migration. Older code would misread the rows that this code writes.
-    var migratesRows: Bool?
     /// The version before this one may go on with its states, despite the migration.
     var isRollbackSafe: Bool?
     /// How many of its newest events an actor keeps.
@@ -69,7 +67,8 @@ public struct ActorContract: Codable, Hashable, Sendable {
     /// The contract as a definition keeps it. `ActorVersions` remembers what it says of migrations.
     public var stored: ActorContract {
         var stored = self
-        (stored.migrates, stored.migratesRows, stored.isRollbackSafe) = (nil, nil, nil)
+        (stored.migrates, stored.isRollbackSafe) = (nil, nil)
+        stored.tables = self.tables?.map { DeclaredTable(name: $0.name, key: $0.key, schema: $0.schema) }
         return stored
     }
 
@@ -138,7 +137,6 @@ public struct ActorContract: Codable, Hashable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case description, version, methods, watchable, retry, migrates
         case keptEvents = "kept_events"
-        case migratesRows = "migrates_rows"
         case isRollbackSafe = "safe_rollback"
         case user
         case stateSchema = "state_schema"

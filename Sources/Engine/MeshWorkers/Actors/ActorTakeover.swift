@@ -1,7 +1,7 @@
 internal import MeshAPI
 package import MeshCore
 
-/// Decides whether other code may take over the stored states of an actor type.
+/// Decides whether other code may take over the stored states and rows of an actor type.
 package struct ActorTakeover {
     package enum Way { case worker, deploy, rollback }
 
@@ -40,40 +40,61 @@ package struct ActorTakeover {
                 .conflict, obstacle,
                 hint: "give this code a new version whose migrate converts the states back, or roll back with --force")
         }
+        for values in StoredValues.all(from: self.current, to: next) { try self.check(values, of: next, by: way) }
+    }
+
+    private func check(_ values: StoredValues, of next: ActorContract, by way: Way) throws(MeshError) {
         if let version = next.version, version != self.current.version {
             let isOlder = self.versions.seen.contains(version) && self.isBeforeCurrent(version)
-            guard !isOlder, next.migrates == false else { return }
-            if !self.versions.seen.contains(version),
+            guard !isOlder, values.migrates == false else { return }
+            if values.table == nil, !self.versions.seen.contains(version),
                 let migrated = self.versions.incompatible(with: self.current.version).first
             {
                 throw self.refusal("has no migrate for the states of version \(migrated)", hint: Self.migrationHint)
             }
         }
-        if let removal = self.versions.removal, self.lacksMigration(next, of: removal, by: way) {
-            throw self.refusal(
-                "has no migrate, and idle actors may still have the field '\(removal.field)'",
-                hint: "keep the migrate of version \(removal.version) for the states from before it")
-        }
-        guard let old = self.current.stateSchema, let new = next.stateSchema else { return }
-        let change = StateSchemaChange(from: old, to: new)
+        if values.migrates == false { try self.checkWithoutMigration(values.table, of: next, by: way) }
+        guard let change = values.change else { return }
+        let place = values.table.map { " of the table '\($0)'" } ?? ""
+        let fix = values.table == nil ? Self.migrationHint : "give the actor a new version, and the table a migrate"
         // Code that only lacks fields may be the code from before they were added, and it keeps their keys.
         let mayBeEarlier =
             way == .rollback || way == .worker && (next.version == nil || next.version == self.current.version)
         if let field = change.dropped, !mayBeEarlier || change.added != nil {
-            throw self.refusal("does not read the stored field '\(field.prefix(200))'", hint: Self.migrationHint)
+            throw self.refusal("does not read the stored field '\(field.prefix(200))'\(place)", hint: fix)
         }
         if let field = change.required, way != .rollback {
+            let stored = values.table == nil ? "states" : "rows"
             throw self.refusal(
-                "requires the field '\(field.prefix(200))', which the stored states lack",
-                hint: "make the field optional, or " + Self.migrationHint)
+                "requires the field '\(field.prefix(200))', which the stored \(stored)\(place) lack",
+                hint: "make the field optional, or " + fix)
         }
     }
 
+    /// Throws if the states, or the rows of this table, still need the migration of an earlier version.
+    private func checkWithoutMigration(_ table: String?, of next: ActorContract, by way: Way) throws(MeshError) {
+        if let table {
+            guard let migration = self.versions.tables?.first(where: { $0.name == table })?.migration,
+                self.needsMigration(of: migration.version, next, by: way)
+            else { return }
+            let remnant = migration.dropped.map { "the field '\($0)'" } ?? "an earlier form"
+            throw self.refusal(
+                "has no migrate for the table '\(table)', whose rows may still have \(remnant)",
+                hint: "keep the table's migrate of version \(migration.version) for the rows from before it")
+        }
+        guard let removal = self.versions.removal, self.needsMigration(of: removal.version, next, by: way) else {
+            return
+        }
+        throw self.refusal(
+            "has no migrate, and idle actors may still have the field '\(removal.field)'",
+            hint: "keep the migrate of version \(removal.version) for the states from before it")
+    }
+
     /// A worker of a known version may be returning after a restart, so it is not refused for this.
-    private func lacksMigration(_ next: ActorContract, of removal: ActorVersions.Removal, by way: Way) -> Bool {
-        guard let version = next.version, next.migrates == false, way != .rollback else { return false }
+    private func needsMigration(of migrated: String, _ next: ActorContract, by way: Way) -> Bool {
+        guard let version = next.version, way != .rollback else { return false }
         guard self.versions.seen.contains(version) else { return true }
-        return way == .deploy && !self.versions.newer(than: version).contains(removal.version)
+        return way == .deploy && !self.versions.newer(than: version).contains(migrated)
     }
 
     private func isBeforeCurrent(_ version: String) -> Bool {

@@ -1,6 +1,6 @@
 internal import MeshAPI
 
-/// How the fields of an actor's state differ between two schemas. Each finding is the path of the first such field.
+/// How the fields of a state or a row differ between two schemas. Each finding is the path of the first such field.
 struct StateSchemaChange {
     /// One place of a state, in both schemas.
     private struct Pair: Hashable {
@@ -16,12 +16,13 @@ struct StateSchemaChange {
     private(set) var dropped: String?
     /// A field that only the new code writes.
     private(set) var added: String?
-    /// A field that the new code requires of a list's elements, and that the stored ones lack.
+    /// A field that the new code requires of a row or of a list's elements, and that the stored ones lack.
     private(set) var required: String?
 
-    init(from old: JSONValue, to new: JSONValue) {
+    /// - Parameter isRow: like an element of a list, a row has no initial value that supplies a missing field.
+    init(from old: JSONValue, to new: JSONValue, isRow: Bool = false) {
         let (oldReferences, newReferences) = (References(root: old), References(root: new))
-        var queue = [(path: "", old: [old], new: [new], isInList: false)][...]
+        var queue = [(path: "", old: [old], new: [new], isInList: isRow)][...]
         var compared: Set<Pair> = []
         while compared.count < Self.placesMax, let next = queue.popFirst() {
             let (before, after) = (oldReferences.place(of: next.old), newReferences.place(of: next.new))

@@ -96,22 +96,31 @@ public struct ActorVersions: Codable, Hashable, Sendable {
         guard let version = contract.version, let migrates = contract.migrates else { return }
         let isUnseen = !self.seen.contains(version)
         var renames = false
-        if isUnseen || stored?.version == version, let old = stored?.stateSchema, let new = contract.stateSchema {
-            // A field that is renamed with an alias needs no migration, but older code does not find its value.
-            let back = StateSchemaChange(from: new, to: old)
-            renames = back.dropped != nil && back.added != nil
-            if migrates, isUnseen, self.removal == nil, let field = StateSchemaChange(from: old, to: new).dropped {
-                self.removal = Removal(version: version, field: String(field.prefix(200)))
+        if isUnseen || stored?.version == version {
+            for values in StoredValues.all(from: stored, to: contract) {
+                renames = renames || values.renamesField
+                if isUnseen, values.migrates == true { self.noteLastingMigration(of: values, in: version) }
             }
         }
         let known = self.compatible ?? []
-        let converts = migrates || contract.migratesRows == true || renames
+        let converts = migrates || contract.migratesRows || renames
         let hasNeverMigrated = !converts && (known.contains(version) || isUnseen)
         let isCompatible = hasNeverMigrated || contract.isRollbackSafe == true
         guard isCompatible != known.contains(version) else { return }
         let others = known.filter { $0 != version && self.seen.contains($0) }
         let all = isCompatible ? others + [version] : others
         self.compatible = all.isEmpty ? nil : all
+    }
+
+    /// Notes the first migration that later code must keep. A read stores no row, so every migration of rows is one.
+    private mutating func noteLastingMigration(of values: StoredValues, in version: String) {
+        let dropped = values.change?.dropped.map { String($0.prefix(200)) }
+        if values.table == nil, self.removal == nil, let dropped {
+            self.removal = Removal(version: version, field: dropped)
+        }
+        if let index = self.tables?.firstIndex(where: { $0.name == values.table && $0.migration == nil }) {
+            self.tables?[index].migration = KnownTable.Migration(version: version, dropped: dropped)
+        }
     }
 
     /// The given version that gets the activations. Nil if none is attached.

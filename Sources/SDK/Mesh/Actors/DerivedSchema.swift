@@ -21,6 +21,11 @@ enum DerivedSchema {
         return .object(schema)
     }
 
+    /// A row is described like an element of a state's list, so that the node sees which keys the code reads.
+    static func ofRow(_ type: (some Decodable).Type) -> ExactJSON {
+        Probe.describe(type, inside: [], initial: ExactJSON.null).schema
+    }
+
     /// The first of `names` that is none of the type's coding keys.
     static func firstUnknown<Value: Decodable>(of names: [String], in type: Value.Type) -> String? {
         let probe = Probe(inside: [type], readsFields: false)

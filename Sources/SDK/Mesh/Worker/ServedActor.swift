@@ -57,7 +57,6 @@ struct ServedActor: Sendable {
         contract["methods"] = table.contract
         contract["state_schema"] = DerivedSchema.ofState(Actor.State.self, initial: initial)
         contract["migrates"] = .bool(Actor.migrates)
-        contract["migrates_rows"] = Actor.tables.contains { $0.migrates } ? true : nil
         contract["safe_rollback"] = Actor.isRollbackSafe ? true : nil
         contract["description"] = Actor.description.isEmpty ? nil : .string(Actor.description)
         contract["version"] = Actor.version.isEmpty ? nil : .string(Actor.version)

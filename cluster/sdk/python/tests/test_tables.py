@@ -206,6 +206,13 @@ async def test_a_row_of_an_earlier_version_is_migrated_each_time_and_not_written
     assert "/body, which no field reads" in (await forgetful.get())["error"]["message"]
 
 
+async def test_an_error_of_migrate_names_the_table_and_the_row() -> None:
+    script = Script(Note, {"key": 7, "value": {}}, migrate=lambda value, _: value["amount"], version="2")
+    message = (await script.get())["error"]["message"]
+    assert "`migrate` has failed for the row 7 of Notes.rows with from_version=None: KeyError: 'amount'" in message
+    assert script.turns.activation._definition.contract["tables"][0]["migrates"] is True
+
+
 async def test_a_row_gets_no_default_that_each_read_would_draw_anew() -> None:
     @dataclass
     class Stamp:

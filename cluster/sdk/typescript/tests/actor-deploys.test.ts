@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { after, test } from "node:test";
 import { Client, remoteActor } from "../src/index.ts";
-import { actor, method, Worker } from "../src/worker/index.ts";
+import { actor, method, table, Worker } from "../src/worker/index.ts";
 import { startNode, until } from "./helpers.ts";
 import { type Untyped, z } from "./zod.ts";
 
@@ -42,6 +42,17 @@ test("code that drops a field is refused until it has a migration", async () => 
   await assert.rejects(add(cart({ count }, { version: "2" })), { message: /the stored field 'lines'/ });
   await assert.rejects(add(cart(smaller, { version: "2" })), { message: /the stored field 'lines\[\]\.paid'/ });
   assert.equal(await add(cart(smaller, { version: "2", migrate: (stored: object) => stored })), 2);
+});
+
+test("code that drops a field of a row is refused until the table has a migration", async () => {
+  const auction = (version: string, fields: object, options: object = {}) => {
+    const bids = table({ key: "integer", value: z.object(fields), ...options });
+    return counter("auctions", { count }, "count", { version, tables: { bids } });
+  };
+  await add(auction("1", { amount: z.number() }));
+  await assert.rejects(add(auction("1", { cents: count })), { message: /field 'amount' of the table 'bids'/ });
+  assert.equal(await add(auction("2", { cents: count }, { migrate: () => ({}) })), 2);
+  await assert.rejects(add(auction("3", { cents: count })), { message: /no migrate for the table 'bids'/ });
 });
 
 test("the messages of a migrated state wait under old code, which still serves other actors", async () => {

@@ -27,7 +27,7 @@ const room = actor({
     lines: table({
       key: "integer",
       value: z.object({ text: z.string(), at: isoDate.optional() }),
-      migrate: (stored, from) => (from === "1" ? { text: stored } : stored),
+      migrate: (stored, from) => (from === "1" ? { text: stored } : from === "0" ? JSON.parse("") : stored),
     }),
     tags: table({ key: ["string", "integer"], value: { type: "integer" } }),
     tasks: table({ key: "integer", value: task, migrate: (stored) => ({ ...(stored as object), id: "old" }) }),
@@ -74,10 +74,9 @@ function activate(
 }
 
 test("the contract declares tables, the user, kept events and methods for browsers", () => {
-  const [{ tables, user, kept_events, migrates, migrates_rows, methods }] = serviceOf([room], {}).hello
-    .actors as Untyped;
+  const [{ tables, user, kept_events, migrates, methods }] = serviceOf([room], {}).hello.actors as Untyped;
   assert.deepEqual(tables[1], { name: "tags", key: ["string", "integer"], schema: { type: "integer" } });
-  assert.deepEqual([user, kept_events, migrates, migrates_rows], ["{tenant}/{name}", 5, false, true]);
+  assert.deepEqual([user, kept_events, migrates, tables[0].migrates], ["{tenant}/{name}", 5, false, true]);
   assert.deepEqual([methods[0].browser, methods[1].browser], [true, undefined]);
   const define = (options: object) => () =>
     actor({ path: "/a/{id}", methods: { a: method({ run() {} }) }, ...options });
@@ -111,6 +110,12 @@ test("a turn reads its own writes, and sends each row once", async () => {
   ]);
   const read = { type: "read", id: 7, message: "m", read: 1, table: "lines", list: { after: 0 }, pending: answer.rows };
   assert.deepEqual(reads, [read]);
+});
+
+test("an error of a table's migration names the table and the row", async () => {
+  const { act } = activate(() => ({ rows: [{ key: 7, value: "a", version: "0" }] }));
+  const { error } = await act(({ tables }) => tables.lines.get(7));
+  assert.match(error.message, /`migrate` has failed for (?=.*7)(?=.*lines).*: SyntaxError/);
 });
 
 test("a row gets no default that each read would draw anew", async () => {

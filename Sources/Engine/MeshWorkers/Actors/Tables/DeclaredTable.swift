@@ -9,6 +9,8 @@ public struct DeclaredTable: Codable, Hashable, Sendable {
     public var key: JSONValue
     /// Of a row's value.
     public var schema: JSONValue?
+    /// Whether the code converts the rows of earlier versions.
+    var migrates: Bool?
 
     static func complaint(about tables: [DeclaredTable]) -> String? {
         guard tables.count <= Self.countMax else { return "it has more than \(Self.countMax) tables" }
@@ -24,18 +26,31 @@ public struct DeclaredTable: Codable, Hashable, Sendable {
         return Set(tables.map(\.name)).count < tables.count ? "two tables have the same name" : nil
     }
 
-    private enum CodingKeys: String, CodingKey { case name, key, schema }
+    private enum CodingKeys: String, CodingKey { case name, key, schema, migrates }
 }
 
-/// The key type of a table that some version has had. Its rows outlast the code that declared it.
+/// A table that some version has had. Its rows outlast the code that declared it.
 struct KnownTable: Codable, Hashable, Sendable {
+    struct Migration: Codable, Hashable, Sendable {
+        var version: String
+        /// A field that it removes.
+        var dropped: String?
+
+        private enum CodingKeys: String, CodingKey { case version, dropped }
+    }
+
     var name: String
     var key: TableKey
+    /// The first one in a version after the one that added the table.
+    var migration: Migration?
 
-    private enum CodingKeys: String, CodingKey { case name, key }
+    private enum CodingKeys: String, CodingKey { case name, key, migration }
 }
 
 extension ActorContract {
+    /// Whether a table has a migration. Older code would misread the rows that this code writes.
+    var migratesRows: Bool { self.tables?.contains { $0.migrates == true } == true }
+
     var knownTables: [KnownTable] {
         (self.tables ?? []).compactMap { table in TableKey(table.key).map { KnownTable(name: table.name, key: $0) } }
     }

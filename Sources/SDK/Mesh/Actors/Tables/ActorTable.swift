@@ -49,10 +49,12 @@ extension AnyActorTable {
     /// Its element of `tables` in the actor's contract. The node checks the name.
     var contract: ExactJSON {
         let kinds = self.keyType.partKinds.map { ExactJSON.string($0.rawValue) }
-        return [
+        var contract: Frame = [
             "name": .string(self.name), "key": kinds.count == 1 ? kinds[0] : .array(kinds),
-            "schema": DerivedSchema.of(self.valueType),
+            "schema": DerivedSchema.ofRow(self.valueType),
         ]
+        contract["migrates"] = self.migrates ? true : nil
+        return .object(contract)
     }
 }
 

@@ -135,7 +135,12 @@ public struct TableRows<Key: TableKey, Value: Codable & Sendable>: Sendable {
         }
         let isNewer = self.turn.newerVersions.all.contains(found ?? "")
         if let migrate = self.table.migrate, found ?? "" != self.turn.version, !isNewer {
-            json = try json.migrated { try migrate(&$0, found) }
+            do { json = try json.migrated { try migrate(&$0, found) } } catch {
+                let known = error as? AgentError
+                throw AgentError(
+                    "invalid_state", "migrate has failed for \(self.name(of: row)): \(known?.message ?? "\(error)")",
+                    hint: known?.hint ?? "correct the table's migrate")
+            }
         }
         let origin = TurnRows.Source(value: json, newerVersion: isNewer ? found : nil)
         let key = row["key"] ?? .null

@@ -28,6 +28,10 @@ class TableSpec(NamedTuple):
     value: RowType
     migrate: Migrate | None
 
+    def contract(self) -> Frame:
+        declared = {"name": self.name, "key": self.key.contract, "schema": self.value.schema}
+        return declared | {"migrates": True} if self.migrate else declared
+
 
 class _Handed(NamedTuple):
     """Values that the turn's code has, with the array of their JSON at the time when they equalled the rows."""
@@ -156,8 +160,9 @@ class Rows:
         what = f"`migrate` of {self._spec.title}"
         try:
             value = migrate(copy.deepcopy(row["value"]), version)
-        except MeshError as error:  # The message is not to blame, so this must not count as a refusal.
-            raise RuntimeError(f"{what} has failed: {error}") from error
+        except Exception as error:  # The message is not to blame, so a MeshError must not count as a refusal.
+            place = f"{row_name(self._spec.title, row)} with from_version={version!r}"
+            raise RuntimeError(f"`migrate` has failed for {place}: {type(error).__name__}: {error}") from error
         if value is None and row["value"] is not None:
             raise TypeError(f"{what} must return the new value, not None")
         data = _json.decode(_json.encode_result(value, None, f"the result of {what}", all_fields=True))

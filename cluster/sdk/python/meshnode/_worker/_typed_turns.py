@@ -55,15 +55,12 @@ class TypedTurns:
         self._model.check()
         signatures = [signature for signature in map(declared.signature, declared.marked) if signature]
         methods = [each.contract() for each in signatures]
-        tables = [
-            {"name": each.name, "key": each.key.contract, "schema": each.value.schema} for each in self.tables.values()
-        ]
+        tables = [each.contract() for each in self.tables.values()]
         if len(_json.encode([methods, self._model.schema, tables])) > _SCHEMAS_BYTES_MAX:
             methods = [each.contract(is_short=True) for each in signatures]
         description = inspect.cleandoc(cls.__doc__) if cls.__doc__ else None
         self.contract = given(description=description, methods=methods, state_schema=self._model.schema)
-        migrates_rows = any(each.migrate for each in self.tables.values())
-        self.contract |= given(migrates=self._has_migrate, migrates_rows=migrates_rows or None, tables=tables or None)
+        self.contract |= given(migrates=self._has_migrate, tables=tables or None)
         declared.pattern, declared.version = path, version
 
     def call_in(self, envelope: Mapping[str, Any], body: Any) -> Mapping[str, Any] | None:

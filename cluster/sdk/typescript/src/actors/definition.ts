@@ -103,7 +103,12 @@ export class ActorDefinition extends ActorInterface {
     }
     const offered = [...this.methods.values()].filter((each) => !each.isPrivate);
     if (offered.length === 0) throw new TypeError(`${what} needs a method in \`methods\` that is not private`);
-    const tables = Array.from(this.tables, ([name, { key, shape }]) => ({ name, key, schema: shape }));
+    const tables = Array.from(this.tables, ([name, { key, shape, migrate }]) => ({
+      name,
+      key,
+      schema: shape,
+      ...(migrate && { migrates: true }),
+    }));
     const isForBrowsers = [...this.handlers.values()].some((each) => each.options.browser);
     this.needsTables = tables.length > 0 || user !== undefined || keptEvents !== undefined || isForBrowsers;
     this.contract = {
@@ -112,7 +117,6 @@ export class ActorDefinition extends ActorInterface {
       description: options.description,
       version,
       migrates: migrate !== undefined,
-      migrates_rows: [...this.tables.values()].some((each) => each.migrate) || undefined,
       safe_rollback: safeRollback || undefined,
       mailbox_limit: count(options.mailboxLimit, "mailboxLimit"),
       timeout_ms: duration(timeoutMs, "timeoutMs"),

@@ -179,7 +179,14 @@ export class Rows implements Table {
     const problem = keyProblem(this.#table.key, key);
     if (problem) throw sdkError(CODE, `the key of ${what} ${problem}; for other keys, add a table with another name`);
     if (isOlder && migrate) {
-      const migrated = await migrate(exact(value, what, CODE), from);
+      const stored = exact(value, what, CODE);
+      let migrated: unknown;
+      try {
+        migrated = await migrate(stored, from);
+      } catch (cause) {
+        // The message is not to blame, so a MeshError must not count as a refusal.
+        throw sdkError(CODE, `\`migrate\` has failed for ${what}: ${cause}`, { cause });
+      }
       const result = `${what} after \`migrate\``;
       if (migrated === undefined) throw sdkError(CODE, `${result} is undefined; return the converted value`);
       checkJson(migrated, result, CODE);
