@@ -20,7 +20,7 @@ from typescript_support import needs_typescript
 
 from meshlocal import UnixConnection  # isort: skip
 
-RELEASE = FIXTURES / "2efc844"
+RELEASE = FIXTURES / "eea64e3"
 RUNS = "failed", "retried", "trying", "flow"
 
 
