@@ -230,6 +230,18 @@ struct WorkerActorsTests {
         }
     }
 
+    @Test("a read runs again if its worker dies, even if it was the worker's only turn")
+    func deathInRead() async throws {
+        try await Nodes.with { hub, _ async throws in
+            let worker = try await FakeWorker.ofRooms(on: hub)
+            let room = try await Room(on: hub)
+            try room.call(1, "get")
+            _ = try await worker.turn()
+            worker.disconnect()
+            #expect(try await room.failure() == .interrupted)
+        }
+    }
+
     @Test("a turn that takes too long fails, and its worker is told to stop")
     func timeout() async throws {
         try await Nodes.with { hub, _ async throws in

@@ -25,6 +25,13 @@ class Room(Actor[Talk]):
     async def where(self) -> int:
         return os.getpid()
 
+    @method(readonly=True)
+    async def look(self, deaths: int) -> int:
+        if len(list(pathlib.Path().glob("death-*"))) < deaths:
+            pathlib.Path(f"death-{{os.getpid()}}").touch()
+            os._exit(139)
+        return os.getpid()
+
     @method
     async def convert(self) -> None:
         if self.ctx.params["key"] == "bad":
@@ -161,6 +168,19 @@ class ActorWorkers(MeshCase):
         call("rename", name="Anna Ray")
         deploy(second)
         self.assertEqual(call("read"), {"name": "Anna Ray", "nickname": "Ann"})
+
+    def test_a_read_outlives_a_worker_but_does_not_kill_them_for_ever(self):
+        workers = [self.worker() for _ in range(6)]
+
+        def look(deaths):
+            return self.node.request("POST", "/v1/call/rooms/a?method=look", json.dumps({"deaths": deaths}))
+
+        answer = look(1)
+        self.assertEqual(answer.status, 200, answer)
+        self.assertIn(answer.json, [each.pid for each in workers])
+        answer = look(100)
+        self.assertEqual((answer.status, "its worker disconnected" in str(answer.json)), (502, True), answer)
+        self.assertIn(self.where("/rooms/a"), [each.pid for each in workers])
 
     def test_a_message_that_kills_its_worker_buries_no_other(self):
         workers = [self.worker()]

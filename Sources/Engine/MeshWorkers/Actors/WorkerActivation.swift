@@ -336,7 +336,9 @@ struct WorkerActivation: Sendable {
             let order = self.turns[0]
             let mayRepeat = !order.isEphemeral || order.isRead
             // With turns ahead, the worker may have died in a later one before it had written this answer.
-            guard mayRepeat, !wasAlone || given > 1, self.linker.link?.suspicion != AgentRoute.suspicionMax else {
+            let isInDoubt = !wasAlone || given > 1
+            // A read has no second attempt, so blaming it at once would show a killed worker to its caller.
+            guard mayRepeat, isInDoubt || order.isRead, self.linker.link?.suspicion != AgentRoute.suspicionMax else {
                 return .crashed("its worker disconnected")
             }
             self.hub.suspect(order.envelope.message.id)
