@@ -171,11 +171,12 @@ import Testing
             #expect(isAs(after: steps[...last].last { $0.job.group == group }), "\(group)")
         }
         #expect(found.allSatisfy { $0.damage == nil })
+        // An apply job changes no log, so a flush may have stored the state of one behind the last write.
+        while last + 1 < steps.count, isAs(after: steps[last + 1]) { last += 1 }
         // States are of some moment before; a start goes on from there.
         for (group, replica) in held {
             #expect(steps[...last].contains { $0.job.group == group && $0.after.map(replica.hasState) == true })
         }
-        while last + 1 < steps.count, isAs(after: steps[last + 1]) { last += 1 }
         return last
     }
 
@@ -200,8 +201,11 @@ private func runUntilKilled(_ directory: String, seed: UInt64, from begin: Int, 
     }
     // This life waits for a background flush, because on a slow disk the others are killed before one ends.
     if life == 1 {
-        // The last step is fixed, so that the flushed states are the same in every run.
-        await performAndFlush(steps[begin..<400], in: storage, at: directory)
+        // The last step is a fixed apply job, so that the flushed states are the same in every run.
+        guard let end = steps[400...].firstIndex(where: { if case .apply = $0.job.work { true } else { false } }) else {
+            exit(7)
+        }
+        await performAndFlush(steps[begin...end], in: storage, at: directory)
         kill(getpid(), SIGKILL)
     }
     var random = RandomSource(seed: seed &* 31 &+ UInt64(life))
