@@ -36,9 +36,12 @@ class GitHubTickets(MainStories, FurtherStories, GitHubCase):
     # Requests
 
     def test_polls_cost_no_quota_while_nothing_changes(self):
-        self.coder()
+        gate, reply = self.held()
+        self.coder(reply)
+        self.shown(number := self.ann.assign(), "**Working**")
+        gate.set()
         # The run's first comment is edited after its answer, and that change makes the channel read the ticket again.
-        self.shown(self.ann.assign(), "The run has ended")
+        self.shown(number, "The run has ended")
 
         def has_read_again():
             since_edit = takewhile(lambda each: each.method == "GET", reversed(self.proxy.requests))
