@@ -26,8 +26,10 @@ private func storedSpec(after contracts: [ActorContract]) throws -> WorkerActorS
         versions.noteMigration(of: contract)
         versions.noteCompatibility(of: contract, after: spec.contract)
         versions.add(contract)
+        let previous = spec.contract
         spec.contract = contract.stored
         spec.versions = versions
+        spec.keepRemovedTables(of: previous)
     }
     return try JSON.decode(WorkerActorSpec.self, from: JSON.encode(spec))
 }
@@ -108,6 +110,28 @@ struct ActorTakeoverTests {
         }
         let (withoutEarlierRows, third) = (try takeover(after: [second]), try tableCode("3", schema))
         #expect(refusal(of: third, by: .deploy, withoutEarlierRows).isEmpty)
+    }
+
+    @Test("a table that is declared again is compared with its last declaration")
+    func redeclaredTable() throws {
+        let rules = try takeover(after: [tableCode("1", euros), code("2", euros), code("3", euros)])
+        let (same, other) = (try tableCode("4", euros), try tableCode("4", cents))
+        let migrating = try tableCode("4", cents, migrates: true)
+        for way in [ActorTakeover.Way.deploy, .worker] {
+            #expect(refusal(of: other, by: way, rules).contains("'euros' of the table 'bids'"))
+            #expect(refusal(of: same, by: way, rules).isEmpty)
+            #expect(refusal(of: migrating, by: way, rules).isEmpty)
+        }
+    }
+
+    @Test("a removed table is forgotten if the spec has no room for it")
+    func largeRemovedTable() throws {
+        let text = String(repeating: "x", count: 70_000)
+        let large = #"{"description": "\#(text)"}"#
+        let fitting = try storedSpec(after: [tableCode("1", large), code("2", euros)])
+        let full = try storedSpec(after: [tableCode("1", large), code("2", large)])
+        #expect(fitting.contract?.tables?.count == 1)
+        #expect(full.contract?.tables == nil)
     }
 
     @Test("older code may use the states of a version that adds a field, but not of one that renames it")

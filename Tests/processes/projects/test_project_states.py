@@ -78,6 +78,22 @@ class ProjectStates(ProjectCase):
         bids = self.request("POST", "/v1/call/auctions/a?method=bid", {"bid": {"cents": 200}})
         self.assertEqual(bids, [{"cents": 150}, {"cents": 200}])
 
+    def test_a_table_that_is_declared_again_must_read_its_stored_rows(self) -> None:
+        def without_table(version: str) -> dict[str, str]:
+            project = auction("amount: float", version)
+            return project | {"shop.py": project["shop.py"].replace("bids = Table(int, Bid, migrate=None)", "")}
+
+        self.deploy(auction("amount: float", "1"))
+        self.request("POST", "/v1/call/auctions/a?method=bid", {"bid": {"amount": 1.5}})
+        self.deploy(without_table("2"))
+        self.deploy(auction("amount: float", "3"))
+        self.deploy(without_table("4"))
+        self.deploy(without_table("5"))
+        self.fail_to_deploy(auction("cents: int = 0", "6"), "field 'amount' of the table 'bids'", "the table a migrate")
+        self.deploy(auction("cents: int", "6", 'lambda bid, _: {"cents": round(bid["amount"] * 100)}'))
+        bids = self.request("POST", "/v1/call/auctions/a?method=bid", {"bid": {"cents": 200}})
+        self.assertEqual(bids, [{"cents": 150}, {"cents": 200}])
+
     def test_a_rollback_across_a_migration_needs_force_and_its_messages_wait(self) -> None:
         self.deploy(files("1", "euros"))
         self.add(1)

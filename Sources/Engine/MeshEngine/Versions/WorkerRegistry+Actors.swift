@@ -107,7 +107,8 @@ extension WorkerRegistry {
             }
             versions.add(contract)
         }
-        return Self.definition(definition, with: versions)
+        let previous = stored?.path.shape == own.path.shape ? storedSpec?.contract : nil
+        return Self.definition(definition, with: versions, after: previous)
     }
 
     /// The definition whose actors have the paths of this one, whatever its name.
@@ -136,10 +137,13 @@ extension WorkerRegistry {
         return error
     }
 
-    private static func definition(_ definition: ActorDefinition, with versions: ActorVersions) -> ActorDefinition {
+    private static func definition(
+        _ definition: ActorDefinition, with versions: ActorVersions, after previous: ActorContract? = nil
+    ) -> ActorDefinition {
         guard var spec = WorkerActorSpec(definition) else { return definition }
         spec.versions = versions == ActorVersions() ? nil : versions
         spec.contract = spec.contract?.stored
+        spec.keepRemovedTables(of: previous)
         var definition = definition
         definition.handler = .named(kind: WorkerActorSpec.kind, spec: JSON.encode(spec))
         return definition

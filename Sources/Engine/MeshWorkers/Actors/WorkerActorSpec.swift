@@ -13,7 +13,7 @@ public struct WorkerActorSpec: Codable, Sendable {
     /// The namespace of the key that registered it. Only callers and actors of this namespace, or without one, reach
     /// it.
     public var namespace: String?
-    /// That of the version which gets new activations.
+    /// That of the version which gets new activations. Its `tables` end with those that only earlier code had.
     public var contract: ActorContract?
     public var versions: ActorVersions?
 
@@ -35,6 +35,21 @@ public struct WorkerActorSpec: Codable, Sendable {
     package func isUnmigrated(storedBy version: String?, hasKeys: Bool) -> Bool {
         guard version != nil || hasKeys, let current = self.contract?.version else { return false }
         return self.versions?.migrates(after: version, through: current) == true
+    }
+
+    /// Adds the tables of the stored contract that this one lacks.
+    ///
+    /// Their rows stay stored, so code that declares such a table again is compared with its last schema. A table is
+    /// left out if the spec would become too large to store, since no change of the code could then make it fit.
+    package mutating func keepRemovedTables(of stored: ActorContract?) {
+        guard self.contract?.methods != nil else { return }
+        for table in stored?.tables ?? [] {
+            let tables = self.contract?.tables ?? []
+            if tables.contains(where: { $0.name == table.name }) { continue }
+            var next = self
+            next.contract?.tables = tables + [table]
+            if JSON.encode(next).count <= ActorDefinition.specBytesMax { self = next }
+        }
     }
 
     private enum CodingKeys: String, CodingKey { case name, worker, namespace, contract, versions }
