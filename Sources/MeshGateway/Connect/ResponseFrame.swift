@@ -50,9 +50,15 @@ struct ResponseFrame {
 
     /// - Parameter isText: whether to send it as text if it is valid UTF-8.
     mutating func add(part: ArraySlice<UInt8>, isText: Bool) {
-        let text = isText ? String(validating: part, as: UTF8.self) : nil
-        self.bytes += (text == nil ? #","base64":"# : #","text":"#).utf8
-        self.add(text ?? Base64.encode(Array(part)))
+        if isText, let text = String(validating: part, as: UTF8.self) {
+            self.bytes += #","text":"#.utf8
+            self.add(text)
+        } else {
+            // Base64 has no character to escape, so it is copied without the scan of `add(_:)`.
+            self.bytes += ",\"base64\":\"".utf8
+            self.bytes += Base64.encode(Array(part)).utf8
+            self.bytes.append(UInt8(ascii: "\""))
+        }
     }
 
     /// A part of a stream of events.
