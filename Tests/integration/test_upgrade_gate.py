@@ -41,6 +41,7 @@ class Room(Actor[Count]):
 KEY = {"name": "backend", "role": "invoker", "paths": ["/rooms/*"]}
 TOKEN = {"actors": ["/rooms/ann"], "user": "ann"}
 REFUSAL = "need every member at this release"
+UNFINISHED = "is unfinished, and its new features wait for"
 
 
 class UpgradeGate(MeshCase):
@@ -89,6 +90,35 @@ class UpgradeGate(MeshCase):
         self.assertEqual(self.post(alpha, "/v1/call/rooms/ann?method=read", {}).json, [])
         self.assertEqual(self.first_event(beta, events), {"reason": "new_life"})
         self.succeed(alpha.command("partitions", "--verify"))
+
+    def test_status_names_the_member_that_the_upgrade_waits_for(self) -> None:
+        new, self.mesh.binary = self.mesh.binary, program_in("MESHNODE_6AEA89E")
+        alpha = self.mesh.create("alpha")
+        self.mesh.binary = new
+        beta = self.mesh.join("beta", seed=alpha)
+        self.mesh.wait_members(2)
+        self.mesh.wait_replicas()
+
+        def shown() -> str:
+            return self.succeed(beta.command("status")).stdout
+
+        wait_until("status names alpha", lambda: f"{UNFINISHED} alpha (0.7.0): upgrade" in shown())
+        wait_until("the mixed mesh is healthy", lambda: beta.status()["mesh"]["health"] == "healthy")
+        self.succeed(beta.command("status", "--replicated"))
+
+        self.restart(alpha, new)
+        wait_format(beta)
+        self.assertNotIn(UNFINISHED, shown())
+
+    def test_a_new_mesh_reports_no_upgrade_while_it_forms(self) -> None:
+        for start, name in (self.mesh.create, "alpha"), (self.mesh.join, "beta"):
+            node = start(name)
+
+            def has_formed(node: Node = node) -> bool:
+                self.assertNotIn(UNFINISHED, str(node.status()["node"]["warnings"]))
+                return data_format(node) == DATA_FORMAT
+
+            wait_until(f"{name} has the current formats", has_formed)
 
     def test_the_features_of_actors_wait_for_the_last_member(self) -> None:
         new, old = self.mesh.binary, program_in("MESHNODE_6AEA89E")

@@ -75,6 +75,7 @@ struct NodeService: NodeControl {
                             + self.warnings(about: troubles.actors))
                     + (self.absenceWarnings(roster) + self.partitionWarnings(roster, troubles)).map(\.description)),
             members: views)
+        if self.runtime.isUpgrading { status.node.warnings.append(roster.upgradeWarning.description) }
         if self.runtime.isPaused { status.mesh.paused = true }
         if self.runtime.isWithoutQuorum { status.mesh.quorum = false }
         if !failing.isEmpty { status.mesh.failing = Set(failing.map(\.key)).sorted() }
