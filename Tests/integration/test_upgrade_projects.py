@@ -6,6 +6,25 @@ from layout_support import NODE_AGENT, LayoutCase, project
 from support import PATIENCE, ROOT, wait_format, wait_until
 from upgrade_support import LAST_RELEASE, program_in, unpack_sdks
 
+NOTES = """
+from pydantic import BaseModel
+from meshnode import Actor, Mesh, Table, method
+
+mesh = Mesh()
+
+class Count(BaseModel):
+    lines: int = 0
+
+@mesh.actor("/notes/{name}")
+class Notes(Actor[Count]):
+    lines = Table(int, str)
+
+    @method
+    async def add(self, text: str) -> None:
+        self.state.lines += 1
+        self.lines.put(self.state.lines, text)
+"""
+
 
 class UpgradeProjects(LayoutCase):
     node_names = ("alpha", "beta")
@@ -29,6 +48,21 @@ class UpgradeProjects(LayoutCase):
 
     def has(self, agent: str = "packages") -> dict[str, str]:
         return self.wait_run(self.start(agent))["output"]
+
+    def test_a_deploy_of_a_table_says_that_the_upgrade_is_unfinished(self) -> None:
+        note = "is unfinished, so a worker cannot start if it has actors with tables"
+        self.upgrade(0)
+        self.write({"notes.py": NOTES})
+        # It waits if the worker is placed on alpha, and fails if it gets the old SDK of beta.
+        command = self.mesh.spawn("deploy", self.project, node=self.node)
+        wait_until("the deploy names the cause", lambda: note in command.text(), 2 * PATIENCE)
+        command.process.kill()
+        command.process.wait()
+
+        self.upgrade(1)
+        for node in self.nodes:
+            wait_format(node)
+        self.assertNotIn(note, self.succeed(self.try_deploy({"notes.py": NOTES + "# A new version.\n"})).stderr)
 
     def test_the_versions_of_6aea89e_keep_their_packages(self) -> None:
         self.indexes.publish_for_node("billing", "1.0.0")

@@ -146,7 +146,8 @@ private struct Rollout {
                 throw MeshPlacement.DefinitionTable.changedMeanwhile
             }
             if let failure = view.failures.first(where: { $0.at >= self.change.began }) {
-                return SwitchProgress(.failed, ["\(worker.name) on \(failure.node): \(failure.reason)"])
+                let line = "\(worker.name) on \(failure.node): \(failure.reason)"
+                return SwitchProgress(.failed, [line] + self.upgradeNotes)
             }
             guard view.state != "unplaceable" else {
                 return SwitchProgress(.failed, ["no node can run \(worker.name). \(view.obstacle ?? "")"])
@@ -161,7 +162,17 @@ private struct Rollout {
                 progress.warnings.append("\(worker.name) has \(replicas.count) of \(view.min) replicas. \(obstacle)")
             }
         }
+        if !progress.lines.isEmpty { progress.lines += self.upgradeNotes }
         return progress
+    }
+
+    /// Why a worker may wait or fail in a mixed mesh. No node reports a worker that it refuses, hence the "if".
+    private var upgradeNotes: [String] {
+        guard self.service.runtime.isUpgrading else { return [] }
+        return [
+            "the upgrade to \(Daemon.version) is unfinished, so a worker cannot start if it has "
+                + "\(WorkerHello.gatedSubject): upgrade the members that 'meshnode status' names"
+        ]
     }
 
     /// A file that imports another's mesh serves that file's agents too. The first worker then gets them.
