@@ -131,8 +131,9 @@ async def test_a_cancel_is_recorded_before_the_decision_that_follows_it(mesh):
     assert sent[sent.index(("step", "race#0")) - 1] == ("note", None)
 
 
-async def test_a_task_that_outlives_a_canceled_step_does_not_stall_a_replay(mesh):
-    has_begun, is_canceled, has_asked = asyncio.Event(), asyncio.Event(), asyncio.Event()
+@pytest.mark.parametrize("differs", [False, True])
+async def test_a_task_that_outlives_a_canceled_step_goes_on_in_a_replay_unless_its_arguments_differ(mesh, differs):
+    has_begun, is_canceled, has_ended = asyncio.Event(), asyncio.Event(), asyncio.Event()
 
     @mesh.agent
     async def job(ctx: Context) -> None:
@@ -140,8 +141,8 @@ async def test_a_task_that_outlives_a_canceled_step_does_not_stall_a_replay(mesh
             if ctx.attempt == 2:  # This time, the cancel comes first.
                 has_begun.set()
                 await is_canceled.wait()
-                has_asked.set()
-            await ctx.step("inner", int, is_canceled.is_set())
+            await ctx.step("inner", int, differs and is_canceled.is_set())
+            has_ended.set()
 
         async def outer():
             await asyncio.wait([asyncio.create_task(leftover())])
@@ -151,13 +152,13 @@ async def test_a_task_that_outlives_a_canceled_step_does_not_stall_a_replay(mesh
         step.cancel()
         await asyncio.wait([step])
         is_canceled.set()
-        await has_asked.wait()
+        await has_ended.wait()
         await ctx.now()
 
     async with FakeNode(mesh, crash_at=Boundary("job", "outer#0/0/inner#0", "unrecorded")):
         run = await (await mesh.start(job)).wait()
-    assert (run.error, run.attempts) == (None, 2)
-    assert ["outlived the canceled step outer#0" in each.message for each in run.warnings] == [True]
+    assert (run.attempts, has_ended.is_set()) == (2, not differs)
+    assert "outer#0/0/inner#0" in run.error["message"] if differs else run.error is None
 
 
 async def test_a_step_that_has_read_a_child_late_gets_the_same_chunks_again(mesh):
