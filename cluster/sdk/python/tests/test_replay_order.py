@@ -12,6 +12,7 @@ import pytest
 
 from meshnode import Context, Mesh
 from meshnode._run import _parking
+from meshnode._run._leftovers import Leftovers
 from meshnode._run._order import Order
 from meshnode._run._undo import Undo
 from meshnode.testing import Boundary, FakeNode
@@ -26,7 +27,7 @@ pytestmark = [
 
 @pytest.mark.parametrize("grants", [False, True])
 async def test_generated_programs_see_the_same_in_every_execution(grants):
-    have_failed = [1096, 1320, 1352, 1471, 1518, 1527, 1577, 13110, 13262, 13722]
+    have_failed = [1096, 1320, 1352, 1471, 1518, 1527, 1577, 13110, 13262, 13722, 17995217190896]
     assert await search([*range(10), *have_failed], grants=grants) == []
 
 
@@ -49,6 +50,18 @@ async def test_a_planted_reordering_is_caught(monkeypatch):
     monkeypatch.setattr(FakeOrder, "recorded", by_key)
     problems = await search(range(10), timeout=5)
     assert any("and an earlier one" in each for each in problems)
+
+
+@pytest.mark.parametrize("cancels", [False, True])
+async def test_a_planted_stall_at_a_step_whose_tasks_have_finished_is_caught(monkeypatch, cancels):
+    def loss_in(_, key):
+        return f"a task outlived step {key} and had not finished" if key == "work#0" else None
+
+    gather = ("gather", 2, 0, [[("step", 0, 0, [])], [("step", 1, 0, [])]])
+    monkeypatch.setattr("replay_programs.generate", lambda *_: [("nested", 3, 0, [[gather]])])
+    monkeypatch.setattr(Leftovers, "loss_in", loss_in)
+    monkeypatch.setattr("meshnode.testing._runs.FakeRun.cancel_run", lambda _: None)
+    assert ["outlived step work#0" in each for each in await search([0], cancels=cancels)] == [True] * 2
 
 
 async def test_a_replay_logs_nothing_twice(mesh, caplog):
