@@ -54,6 +54,29 @@ class BackupRuns(MeshCase):
             self.assertEqual([run.input for run in client.runs()], ["desk", "lamp"])
         self.assertEqual((self.mesh.folder / "charges").read_text().split(), ["lamp", "desk", "chair"])
 
+    def test_an_erasure_in_a_paused_mesh_says_that_it_must_be_repeated(self):
+        alpha, backup = self.mesh.create("alpha"), self.mesh.folder / "mesh.backup"
+        (self.mesh.folder / "shop.py").write_text(AGENT)
+        worker = start_worker(self.mesh, [alpha], "shop.py")
+        with SyncClient(data=alpha.data) as client:
+            run = client.start("order", "desk", session="visit", user="ann")
+            self.assertEqual(run.wait(PATIENCE).status, "input_required")
+        self.succeed(alpha.command("backup", backup))
+        worker.process.kill()
+        alpha.kill()
+
+        beta = self.mesh.node("beta")
+        self.succeed(self.mesh.command("restore", backup, "--data", beta.data))
+        refused = beta.start().command("users", "erase", "ann")
+        self.assertEqual(refused.returncode, 1)
+        self.assertIn("cannot end while the mesh is paused", refused.stderr)
+        self.assertIn("repeat it after 'meshnode resume'", refused.stderr)
+
+        self.succeed(beta.command("resume"))
+        self.succeed(beta.command("users", "erase", "ann"))
+        self.assertEqual(beta.request("GET", f"/v1/runs/{run.id}").status, 404)
+        self.assertEqual(beta.request("GET", "/v1/sessions").json["sessions"], [])
+
 
 if __name__ == "__main__":
     unittest.main()

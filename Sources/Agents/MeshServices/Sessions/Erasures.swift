@@ -205,6 +205,11 @@ package struct Erasures: CallerService {
             }
             if !open.isEmpty, try await !backoff.wait() { break }
         }
+        if let run = open.first, self.actors.mesh.isPaused {
+            throw MeshError(
+                .conflict, "run \(run) of this user was canceled, but cannot end while the mesh is paused",
+                hint: "the erasure is incomplete; repeat it after 'meshnode resume'")
+        }
         throw MeshError(
             .conflict,
             open.first.map { "run \($0) of this user was canceled, and has not ended yet" }
