@@ -33,9 +33,9 @@ extension Runtime: PeerHandler {
         case .partitions: reply(PartitionListing(partitions: self.partitions.status).encoded())
         // Whoever leads no longer says nothing.
         case .actor(let path): if let place = self.partitions.place(of: path) { reply(place.encoded()) }
-        case .digests:
+        case .digests(let skipped):
             // The asking node would wait long for an answer. An empty one makes it report this node as missing.
-            let question = DigestQuestion(node: node, number: number)
+            let question = DigestQuestion(node: node, number: number, skipped: skipped)
             if case .dropped = self.digestQuestions.continuation.yield(question) { reply([]) }
         case .adminRequest(let adminRequest): self.partitions.meta.grant(adminRequest) { reply($0.encoded()) }
         case .deadLetters(let query): self.partitions.answer(query) { reply($0.encoded()) }

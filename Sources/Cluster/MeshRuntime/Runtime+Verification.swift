@@ -6,6 +6,7 @@ internal import MeshMembership
 struct DigestQuestion: Sendable {
     var node: NodeID
     var number: UInt64
+    var skipped: Set<Partition>
 }
 
 extension Runtime {
@@ -23,7 +24,9 @@ extension Runtime {
         let holders = await self.partitionStatuses().known.map { Set($0.replicas.filter(\.isVoter).map(\.node)) }
         for round in 0..<Self.verificationRounds {
             if round > 0 { try? await Task.sleep(for: Self.verificationPause) }
-            last = await self.compareReplicas(on: holders)
+            // Reading a large partition again would also make the nodes reach a busy one at different entries.
+            let skipped = self.supports(.currentFormats) ? decided.keys.map { Partition(index: UInt16($0)) } : []
+            last = await self.compareReplicas(on: holders, skipping: Set(skipped))
             for partition in last.partitions where partition.state != "moving" {
                 decided[partition.partition] = decided[partition.partition] ?? partition
             }
@@ -39,25 +42,26 @@ extension Runtime {
     /// One after the other: each reads all that is on the disk.
     func answerDigestQuestions() async {
         for await question in self.digestQuestions.stream {
-            let body = DigestListing(digests: await self.partitions.digests()).encoded()
+            let body = DigestListing(digests: await self.partitions.digests(skipping: question.skipped)).encoded()
             _ = self.transmit(
                 PeerFrame(kind: .answer, correlation: question.number, body: body), to: question.node)
         }
     }
 
     /// - Parameter holders: of each partition, who has a replica of it.
-    private func compareReplicas(on holders: [Set<NodeID>]) async -> VerificationView {
+    private func compareReplicas(on holders: [Set<NodeID>], skipping skipped: Set<Partition>) async -> VerificationView
+    {
         let local = self.directory.localID
         let partitions = self.partitions
         let deadline = MonotonicClock.now + Self.verificationTimeout
         return await withTaskGroup(of: (NodeID, [StateDigest]?).self) { group in
             group.addTask {
-                let digests = await partitions.digests()
+                let digests = await partitions.digests(skipping: skipped)
                 return (local, digests)
             }
             for peer in self.possibleHolders where peer != local {
                 group.addTask {
-                    let body = await self.ask(peer, .digests, deadline: deadline)
+                    let body = await self.ask(peer, .digests(skipping: skipped), deadline: deadline)
                     return (peer, body.flatMap { try? DigestListing(decoding: $0).digests })
                 }
             }

@@ -30,6 +30,10 @@ SECONDS = int(PATIENCE + MEBIBYTES)
 PATH = "/python-logs/large"
 
 
+def read_mebibytes(node: Node) -> float:
+    return int(Path(f"/proc/{node.process.pid}/io").read_text().split("rchar:")[1].split()[0]) / (1 << 20)
+
+
 class LargeActor(MeshCase):
     def setUp(self) -> None:
         super().setUp()
@@ -129,7 +133,10 @@ class LargeActor(MeshCase):
             self.command(node, "backup", backup)
             self.note("it is backed up")
         # Replicas are compared at the same entry, so their partition must be quiet.
+        before = read_mebibytes(node)
         self.command(node, "partitions", "--verify")
+        # A busy partition makes the nodes compare again, but they must read the large one only once.
+        self.assertLess(read_mebibytes(node) - before, 3 * MEBIBYTES + 50)
         self.note("its replicas are equal")
 
         with self.neighbour_answers(node, neighbour):

@@ -8,8 +8,8 @@ enum QueryFrame: Hashable, Sendable {
     case partitions
     /// What the leader of an actor's partition knows of it.
     case actor(ActorPath)
-    /// What a member's replicas have on its disk.
-    case digests
+    /// What a member's replicas have on its disk. A node of 0.7.0 refuses the query unless the set is empty.
+    case digests(skipping: Set<Partition>)
     /// For the leader of the meta group.
     case adminRequest(AdminRequest)
     case deadLetters(DeadLetterQuery)
@@ -32,7 +32,9 @@ enum QueryFrame: Hashable, Sendable {
         case .actor(let path):
             writer.write(4 as UInt8)
             writer.write(path)
-        case .digests: writer.write(5 as UInt8)
+        case .digests(let skipped):
+            writer.write(5 as UInt8)
+            for partition in skipped.sorted() { writer.write(partition.index) }
         case .adminRequest(let adminRequest):
             writer.write(6 as UInt8)
             adminRequest.write(to: &writer)
@@ -60,7 +62,10 @@ enum QueryFrame: Hashable, Sendable {
         case 2: self = .logs(try LogQuery.read(from: &reader))
         case 3: self = .partitions
         case 4: self = .actor(try reader.actorPath())
-        case 5: self = .digests
+        case 5:
+            var skipped = Set<Partition>()
+            while reader.remaining > 0 { skipped.insert(Partition(index: try reader.read())) }
+            self = .digests(skipping: skipped)
         case 6: self = .adminRequest(try AdminRequest.read(from: &reader))
         case 7: self = .deadLetters(try DeadLetterQuery.read(from: &reader))
         case 8: self = .drain

@@ -12,20 +12,20 @@ struct StateDigest: Hashable, Sendable {
 }
 
 extension PartitionNode {
-    /// Computes the state digest of every partition replica on this node.
+    /// Computes the state digest of every partition replica on this node that is not skipped.
     /// It reads each state in full, one at a time, and omits a replica whose state advances during the read.
-    func digests() async -> [StateDigest] {
+    func digests(skipping skipped: Set<Partition>) async -> [StateDigest] {
         var digests: [StateDigest] = []
         for lane in self.surroundings.lanes {
             for group in lane.driver.inspect({ $0.groups }) {
-                if let digest = await self.digest(of: group) { digests.append(digest) }
+                guard let partition = FirstGroups.partition(of: group), !skipped.contains(partition) else { continue }
+                if let digest = await self.digest(of: partition) { digests.append(digest) }
             }
         }
         return digests
     }
 
-    private func digest(of group: GroupID) async -> StateDigest? {
-        guard let partition = FirstGroups.partition(of: group) else { return nil }
+    private func digest(of partition: Partition) async -> StateDigest? {
         var digest = StateDigest(partition: partition, applied: 0, digest: 0)
         var start: [UInt8] = []
         repeat {
