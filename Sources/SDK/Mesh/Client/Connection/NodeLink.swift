@@ -11,6 +11,7 @@ final class NodeLink: RequestCarrier {
 
     private static let refusalMemory = Duration.seconds(60)
     private static let upgradeWait = Duration.seconds(1)
+    private static let connectionTriesMax = 5
 
     private let address: NodeAddress
     private let state = Mutex(State.idle)
@@ -31,19 +32,25 @@ final class NodeLink: RequestCarrier {
     }
 
     func open(_ request: NodeAPI.Request, timeout: Duration) async throws -> NodeResponse? {
-        guard request.pieces == nil, request.body?.count ?? 0 <= RequestFrame.bodyBytesMax,
-            let connection = self.connection()
-        else { return nil }
-        switch try await connection.opened(within: timeout) {
-        case .open: return try await connection.send(request, timeout: timeout, keeping: self)
-        case .refused(let status):
-            // A node that is starting, or a proxy whose node is down, may accept the next upgrade.
-            if status < 500 { self.state.withLock { $0 = .refused(until: .now + Self.refusalMemory) } }
-            return nil
-        // The same fault over HTTP has the more exact error.
-        case .dropped: return nil
-        case .unreachable(let failure): throw failure
+        guard request.pieces == nil, request.body?.count ?? 0 <= RequestFrame.bodyBytesMax else { return nil }
+        for _ in 0..<Self.connectionTriesMax {
+            guard let connection = self.connection() else { return nil }
+            switch try await connection.opened(within: timeout) {
+            case .open:
+                // Nil means that the connection has ended before the request was written.
+                if let response = try await connection.send(request, timeout: timeout, keeping: self) {
+                    return response
+                }
+            case .refused(let status):
+                // A node that is starting, or a proxy whose node is down, may accept the next upgrade.
+                if status < 500 { self.state.withLock { $0 = .refused(until: .now + Self.refusalMemory) } }
+                return nil
+            // The same fault over HTTP has the more exact error.
+            case .dropped: return nil
+            case .unreachable(let failure): throw failure
+            }
         }
+        return nil
     }
 
     private func connection() -> SharedConnection? {
