@@ -10,8 +10,6 @@ at random moments, so that its steps also overlap undisturbed. Its time limits d
 as they seem to on a busy machine, so a timeout that follows the clock in a replay does not go unnoticed. On a slow
 machine such a timeout could expire in every replay too, so the last replay has limits that the clock never reaches.
 
-A run may stall only at a nested step that a task has outlived, and only if the trial has seen that task unfinished.
-
 With `--libraries`, the programs also use anyio, and their executions move between the workers of `libraries.py`, while
 OpenTelemetry is switched on and off. With `--cancels`, they also take `once` steps and steps with an undo, and are
 canceled at a random moment. Each booking must then be undone, or be named in the run's outcome.
@@ -25,7 +23,6 @@ import contextvars
 import itertools
 import logging
 import random
-import re
 import sys
 import threading
 import time
@@ -33,7 +30,6 @@ from collections.abc import AsyncIterator
 
 from meshnode import Context, Mesh, MeshError, OutcomeUnknown
 from meshnode._mesh._local import _temporary_node, serving_through
-from meshnode._run._steps import current_step
 from meshnode.testing import FakeNode
 
 LEAVES = ["step"] * 4 + ["fail", "thread", "stubborn", "child", "sleep", "stream", "signals", "yield", "poll", "random"]
@@ -84,13 +80,6 @@ class Trial:
         self.cancel_at = self.chance.randint(2, len(list(operations(self.program)))) if cancels else None
         self.cancel, self.undo_crashes = lambda: None, 0
         self.is_last_replay = False
-        self.nested = []
-        """The executions of nested steps."""
-
-    def expects(self, stall):
-        """Whether the text names a step that a task has outlived without finishing."""
-        named = re.search(r"a task outlived step (\S+) and had not finished", stall)
-        return named is not None and any(each.ended_step == named[1] and each.unfinished for each in self.nested)
 
     def delay(self):
         return self.chance.choice([0, 0, 0.001, 0.005, 0.02])
@@ -101,19 +90,6 @@ class Execution:
         self.trial, self.ctx, self.seen, self.lock = trial, ctx, [], asyncio.Lock()
         self.settled = trial.settled.setdefault(name, [])
         self.is_nested = name != "handler"
-        self.unfinished, self.ended_step = set(), None
-        """Its tasks, and the key of its step if that has ended. Both stay as they are at a crash."""
-
-    def note_task(self):
-        def discard():
-            if not execution.is_stopped:
-                self.unfinished.discard(task)
-
-        execution, task = self.ctx._execution, asyncio.current_task()
-        if self.is_nested and task not in self.unfinished:
-            self.unfinished.add(task)
-            # The SDK learns of the end in a callback too, which may come after this one.
-            task.add_done_callback(lambda _: task.get_loop().call_soon(discard), context=contextvars.Context())
 
     def see(self, number, *what):
         trial, index = self.trial, len(self.seen)
@@ -149,7 +125,6 @@ class Execution:
 
     async def step(self, number, work, name="work", undo=None, **options):
         known, trial = len(self.seen), self.trial
-        self.note_task()
 
         async def body(_):
             if number in trial.recorded:
@@ -167,7 +142,6 @@ class Execution:
         return self.trial.chance.randrange(1000)
 
     async def block(self, block):
-        self.note_task()
         for kind, number, choice, blocks in block:
             try:
                 self.see(number, await getattr(self, f"do_{kind}")(number, choice, *blocks))
@@ -378,16 +352,7 @@ class Execution:
             return await self.block(block)
 
     async def do_nested(self, number, _, block):
-        async def work():
-            self.trial.nested.append(inner := Execution(self.trial, self.ctx, number))
-            try:
-                return await inner.block(block)
-            finally:
-                inner.unfinished.discard(asyncio.current_task())
-                if not self.ctx._execution.is_stopped:
-                    inner.ended_step = current_step.get().key
-
-        return await self.step(number, work)
+        return await self.step(number, lambda: Execution(self.trial, self.ctx, number).block(block))
 
 
 def mesh_of(trials, on_execution):
@@ -418,8 +383,6 @@ def check_undo(trial, info):
         left = trial.undone
     elif info.status == "canceled" and (info.error or {}).get("code") in (None, "canceled", "outcome_unknown"):
         left = {each for each in trial.booked ^ trial.undone if f"book{each}#" not in named or each in trial.recorded}
-    elif trial.expects(f"{info.error} {info.stalled}"):
-        return
     else:
         return trial.problems.append(f"the run is {info.status}: {named} {info.stalled or ''}")
     if left:
@@ -471,8 +434,7 @@ async def search(
         try:
             check_undo(trial, await run.wait(timeout=timeout)) if cancels else await run.result(timeout=timeout)
         except MeshError as error:
-            if not trial.expects(problem := f"{error} {(await run.get()).stalled or ''}"):
-                trial.problems.append(problem)
+            trial.problems.append(f"{error} {(await run.get()).stalled or ''}")
         canceler.cancel()
         problems.extend(f"{name}: {each}" for each in trial.problems[:1])
 
