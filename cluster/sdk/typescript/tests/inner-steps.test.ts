@@ -5,7 +5,7 @@ import { after, describe, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { Client } from "../src/index.ts";
 import { startModel } from "../src/scripted-model.ts";
-import { agent, type Context, tool, Worker } from "../src/worker/index.ts";
+import { agent, type Context, type Step, tool, Worker } from "../src/worker/index.ts";
 import { startNode, until } from "./helpers.ts";
 
 const LONG = "n".repeat(90);
@@ -188,6 +188,47 @@ describe("an inner once step", { concurrency: true }, () => {
       [1, 1],
     );
     assert.deepEqual([status, effects], ["completed", ["first", "second"]]);
+  });
+});
+
+/** The outer step ends, while a transfer that its function has begun is unfinished. */
+describe("a transfer that outlives its step", { concurrency: true }, () => {
+  async function outcomeOf(run: (ctx: Context) => Promise<unknown>) {
+    const defined = agent({ name: `case-${agents++}`, unwind: true, run: (_, ctx) => run(ctx) });
+    const worker = new Worker([defined], options);
+    workers.push(worker);
+    await worker.ready;
+    const started = await client.start(defined, null);
+    return await until("the run ends", async () => [await started.get()].find((now) => now.ended));
+  }
+
+  test("fails the run if a listener of the step's signal begins it", async () => {
+    const effects: string[] = [];
+    const { status, error } = await outcomeOf(async (ctx) => {
+      const controller = new AbortController();
+      const listens = Promise.withResolvers<void>();
+      const transfer = async () => {
+        for (const name of ["debit", "credit"]) await ctx.step(name, () => effects.push(name));
+      };
+      const listen = ({ signal }: Step) => {
+        signal.addEventListener("abort", transfer);
+        listens.resolve();
+        return new Promise(() => {});
+      };
+      const abort = () => controller.abort();
+      try {
+        await Promise.all([
+          ctx.step("outer", listen, { signal: controller.signal }),
+          ctx.step("wait", () => listens.promise).then(abort),
+        ]);
+      } finally {
+        effects.push("unwound");
+      }
+    });
+    assert.deepEqual([status, error?.code], ["failed", "not_replayable"]);
+    assert.match(error?.message ?? "", /the step 'debit' comes from a listener of the step outer#0/);
+    await until("the function unwinds", () => effects.length > 0);
+    assert.deepEqual(effects, ["unwound"]);
   });
 });
 

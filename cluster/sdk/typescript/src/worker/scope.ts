@@ -37,8 +37,11 @@ const BUSY_MS = 500;
 /** The frames that may have `serves`. */
 const SERVING = ["step", "mcp", "ask", "call", "actor"];
 
-/** The scope of the running code, and the number of the last call that this chain of awaits has made in it. */
-export const place = new AsyncLocalStorage<{ scope: Scope; call: number }>();
+/**
+ * The scope of the running code, and the number of the last call that this chain of awaits has made in it. In a listener
+ * of a step's signal, the scope is that of the code that has aborted the step, and `abortedStep` is the step's key.
+ */
+export const place = new AsyncLocalStorage<{ scope: Scope; call: number; abortedStep?: string }>();
 
 /** The agent's function, or that of one step. Each has its own keys and its own order. */
 export class Scope {
@@ -109,6 +112,12 @@ export class Scope {
     return this.#awaited.size > 0 || this.#first.some((each) => each.key !== undefined);
   }
 
+  /** The step whose signal the running code listens to. A replay does not call its function, and so has no listener. */
+  get #abortedStep(): string | undefined {
+    const from = place.getStore();
+    return from?.scope === this && !this.execution.frame.ephemeral ? from.abortedStep : undefined;
+  }
+
   /** Calls the scope's function, in its first turn. */
   enter<T>(body: () => T): T {
     this.#beginTurn("");
@@ -123,6 +132,11 @@ export class Scope {
     if (this.isClosed) {
       const { link, frame } = this.execution;
       if (this.#hasReturned) link.log(`run ${frame.run}: ${what} comes after the function has returned; ${AWAIT_HINT}`);
+      return;
+    }
+    if (this.#abortedStep) {
+      const hint = "catch the error of that step, and take further steps there";
+      this.refuse(`${what} comes from a listener of the step ${this.#abortedStep}, which a replay does not call`, hint);
       return;
     }
     if (!this.isInTurn) {
@@ -392,7 +406,10 @@ export class Scope {
     const isUnsent = this.#held.some((each) => each.request === request) && !this.execution.journal.open.has(key);
     if (isUnsent) this.#held = this.#held.filter((each) => each.request !== request);
     else this.#sendCancel(key);
-    if (reason !== undefined && !this.execution.isOver) request.outcome.reject(reason);
+    if (reason === undefined) return;
+    // A listener of the step may have ended the run.
+    if (this.execution.isOver) this.execution.halt().catch(request.outcome.reject);
+    else request.outcome.reject(reason);
   }
 
   #sendCancel(key: string): void {
@@ -401,6 +418,8 @@ export class Scope {
   }
 
   #unavailable(): Promise<never> {
+    // Node ends the process if the promise of a listener rejects.
+    if (this.#abortedStep) return new Promise(() => {});
     if (this.execution.isOver || this.isStalled || !this.step) return this.execution.halt();
     return Promise.reject(
       new MeshError("canceled", `the step ${this.step.key} has ended, so it can take no more steps`),

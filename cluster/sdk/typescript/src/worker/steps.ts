@@ -255,7 +255,7 @@ export class ActiveStep implements StepTry<Scope> {
       const expire = () => {
         const error = new MeshError("step_timeout", `the step '${this.key}' did not finish within ${timeoutMs} ms`);
         this.#fail(error, permit, error);
-        controller().abort(error);
+        this.#abortSignal(error);
       };
       this.#timer = setTimeout(expire, Math.min(timeoutMs, 2 ** 31 - 1));
     }
@@ -283,7 +283,15 @@ export class ActiveStep implements StepTry<Scope> {
     if (this.isOver) return;
     this.#close(reason);
     this.outer.changes.endStep(this.key, this.outer.isInTurn);
-    if (this.#scope) this.#signalController().abort(reason);
+    if (this.#scope) this.#abortSignal(reason);
+  }
+
+  /** A listener gets the place of this call, so without the mark its steps would pass for those of the caller. */
+  #abortSignal(reason: unknown): void {
+    const abort = () => this.#signalController().abort(reason);
+    const from = place.getStore();
+    if (from) place.run({ ...from, abortedStep: this.key }, abort);
+    else abort();
   }
 
   #signalController(): AbortController {
