@@ -202,6 +202,41 @@ describe("a transfer that outlives its step", { concurrency: true }, () => {
     return await until("the run ends", async () => [await started.get()].find((now) => now.ended));
   }
 
+  for (const ending of ["returns", "throws", "is aborted"]) {
+    test(`gets an error for its next step, and the run a warning, if the step ${ending}`, async () => {
+      const effects: string[] = [];
+      const { output, warnings } = await outcomeOf(async (ctx) => {
+        const controller = new AbortController();
+        const [debited, ended] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+        const refusal = Promise.withResolvers<unknown>();
+        const transfer = async () => {
+          await ctx.step("debit", () => effects.push("debit"));
+          debited.resolve();
+          await ended.promise;
+          await ctx.step("credit", () => effects.push("credit"));
+        };
+        const outer = async () => {
+          transfer().then(refusal.resolve, (error) => refusal.resolve(error.message));
+          await (ending === "is aborted" ? refusal.promise : debited.promise);
+          if (ending === "throws") throw new Error("broken");
+        };
+        await Promise.allSettled([
+          ctx.step("outer", outer, { signal: controller.signal }),
+          ctx.step("wait", () => debited.promise).then(() => ending === "is aborted" && controller.abort()),
+        ]);
+        return await ctx.step("after", () => {
+          ended.resolve();
+          return refusal.promise;
+        });
+      });
+      assert.deepEqual([output, effects], ["the step outer#0 has ended, so it can take no more steps", ["debit"]]);
+      assert.deepEqual(
+        warnings?.map(({ message }) => message),
+        ["the step 'credit' was refused, since the step outer#0 around it had ended"],
+      );
+    });
+  }
+
   test("fails the run if a listener of the step's signal begins it", async () => {
     const effects: string[] = [];
     const { status, error } = await outcomeOf(async (ctx) => {

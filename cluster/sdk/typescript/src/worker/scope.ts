@@ -132,6 +132,9 @@ export class Scope {
     if (this.isClosed) {
       const { link, frame } = this.execution;
       if (this.#hasReturned) link.log(`run ${frame.run}: ${what} comes after the function has returned; ${AWAIT_HINT}`);
+      // The call rejects, but nothing awaits the function of a step that has ended.
+      const key = this.step?.key;
+      if (key) this.execution.warn(`${what} was refused, since the step ${key} around it had ended`, key);
       return;
     }
     if (this.#abortedStep) {
