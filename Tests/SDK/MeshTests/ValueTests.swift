@@ -123,7 +123,7 @@ private struct Sink: Agent {
 }
 
 /// Answers each step and request of one execution.
-private final class AgreeingNode: FrameSink {
+final class AgreeingNode: FrameSink {
     private let frames = Inbox<WorkerFrame>()
 
     func waitForRoom() {}

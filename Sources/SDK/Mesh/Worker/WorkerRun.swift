@@ -27,6 +27,8 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         var received: [String] = []
         /// The keys of the journal's steps that the function has asked for, and canceled.
         var abandoned: [String] = []
+        /// The keys of the steps whose closures have neither returned nor been canceled.
+        var executing: Set<String> = []
         var grant = HeldGrant()
     }
 
@@ -176,7 +178,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
             let result: Result<Value, AgentError>
             do {
                 // The value passes through JSON, so that the first execution sees what a replay will see.
-                let value = try await StateChanges.$step.withValue(running) {
+                let value = try await self.callClosure(of: running) {
                     try await keys.deriving {
                         guard self.sequencer != nil else { return try await body(running) }
                         return try await withExecutor(globalConcurrentExecutor) { try await body(running) }
@@ -391,6 +393,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         _ read: (inout Inbox<NodeFrame.Answer>.Reader) async throws -> Value
     ) async throws -> Value {
         try Task.checkCancellation()
+        try self.checkOuterStep(of: frame, key: key)
         let answers = Inbox<NodeFrame.Answer>()
         // The node would end the whole worker for such a key.
         try self.state.withLock { state in
