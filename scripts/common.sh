@@ -40,14 +40,15 @@ build_debug() {
 }
 
 # The build in .build/debug, which the demo and the whole test share. It compiles each module as a whole. That is the
-# fastest way from a clean clone, but a change to one file compiles its whole module again.
+# fastest way from a clean clone, but a change to one file compiles its whole module again. A module that any clone on
+# this machine has compiled from the same inputs comes from a cache, unless MESHNODE_MODULE_CACHE is empty.
 build() {
     local flag swift_flags flags=()
     swift_flags=(-whole-module-optimization -disable-batch-mode -no-emit-module-separately-wmo -num-threads "$(nproc)")
     swift_flags+=(-Xfrontend -sil-verify-none -Xfrontend -disable-llvm-verify) # the compiler's checks of itself
     swift_flags+=(-driver-use-frontend-path "$(ci_frontend)" -use-ld=lld)
     for flag in "${swift_flags[@]}"; do flags+=(-Xswiftc "$flag"); done
-    build_debug "${flags[@]}" "$@"
+    MESHNODE_MODULE_CACHE="${MESHNODE_MODULE_CACHE-$MESHNODE_CACHE/modules}" build_debug "${flags[@]}" "$@"
 }
 
 # Sets commit_flags, with which the linker records the commit for `meshnode version --verbose`. They change only the link.
