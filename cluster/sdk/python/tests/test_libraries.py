@@ -13,12 +13,13 @@ pytest.importorskip("opentelemetry.instrumentation.asyncio", reason="only the en
 import anyio
 import sentry_sdk
 
+from generated_programs import Execution
 from libraries import SETUPS, switch_on, trace, worker
 from meshnode import Context, Mesh
 from meshnode._run import _format, _order, _scope, _tasks, _watchdog
 from meshnode.testing import FakeNode
 from meshnode.testing._peer import Peer
-from replay_programs import Execution, search, setups_used
+from replay_programs import search, setups_used
 
 pytestmark = [
     pytest.mark.fake_only("it crashes runs"),

@@ -12,6 +12,7 @@ import pytest
 
 from meshnode import Context, Mesh
 from meshnode._run import _parking
+from meshnode._run._leftovers import Leftovers
 from meshnode._run._order import Order
 from meshnode._run._undo import Undo
 from meshnode.testing import Boundary, FakeNode
@@ -26,7 +27,7 @@ pytestmark = [
 
 @pytest.mark.parametrize("grants", [False, True])
 async def test_generated_programs_see_the_same_in_every_execution(grants):
-    have_failed = [1096, 1320, 1352, 1471, 1518, 1527, 1577, 13110, 13262, 13722]
+    have_failed = [1096, 1320, 1352, 1471, 1518, 1527, 1577, 13110, 13262, 13722, 17995217190896]
     assert await search([*range(10), *have_failed], grants=grants) == []
 
 
@@ -35,7 +36,7 @@ async def test_the_tasks_of_a_resumed_step_come_to_rest_before_its_first_recorde
         tasks = [[("stream", 0, 4, []), ("step", 1, 0, [])], [("yield", 2, seed, [])]]
         return [("nested", 4, 0, [[("as_completed", 3, 4, tasks)]])]
 
-    monkeypatch.setattr("replay_programs.generate", generate)
+    monkeypatch.setattr("generated_programs.generate", generate)
     assert await search(range(4)) == []
 
 
@@ -49,6 +50,18 @@ async def test_a_planted_reordering_is_caught(monkeypatch):
     monkeypatch.setattr(FakeOrder, "recorded", by_key)
     problems = await search(range(10), timeout=5)
     assert any("and an earlier one" in each for each in problems)
+
+
+@pytest.mark.parametrize("cancels", [False, True])
+async def test_a_planted_stall_at_a_step_whose_tasks_have_finished_is_caught(monkeypatch, cancels):
+    def loss_in(_, key):
+        return f"a task outlived step {key} and had not finished" if key == "work#0" else None
+
+    gather = ("gather", 2, 0, [[("step", 0, 0, [])], [("step", 1, 0, [])]])
+    monkeypatch.setattr("generated_programs.generate", lambda *_: [("nested", 3, 0, [[gather]])])
+    monkeypatch.setattr(Leftovers, "loss_in", loss_in)
+    monkeypatch.setattr("meshnode.testing._runs.FakeRun.cancel_run", lambda _: None)
+    assert ["outlived step work#0" in each for each in await search([0], cancels=cancels)] == [True] * 2
 
 
 async def test_a_replay_logs_nothing_twice(mesh, caplog):
@@ -131,8 +144,9 @@ async def test_a_cancel_is_recorded_before_the_decision_that_follows_it(mesh):
     assert sent[sent.index(("step", "race#0")) - 1] == ("note", None)
 
 
-async def test_a_task_that_outlives_a_canceled_step_does_not_stall_a_replay(mesh):
-    has_begun, is_canceled, has_asked = asyncio.Event(), asyncio.Event(), asyncio.Event()
+@pytest.mark.parametrize("differs", [False, True])
+async def test_a_task_that_outlives_a_canceled_step_goes_on_in_a_replay_unless_its_arguments_differ(mesh, differs):
+    has_begun, is_canceled, has_ended = asyncio.Event(), asyncio.Event(), asyncio.Event()
 
     @mesh.agent
     async def job(ctx: Context) -> None:
@@ -140,8 +154,8 @@ async def test_a_task_that_outlives_a_canceled_step_does_not_stall_a_replay(mesh
             if ctx.attempt == 2:  # This time, the cancel comes first.
                 has_begun.set()
                 await is_canceled.wait()
-                has_asked.set()
-            await ctx.step("inner", int, is_canceled.is_set())
+            await ctx.step("inner", int, differs and is_canceled.is_set())
+            has_ended.set()
 
         async def outer():
             await asyncio.wait([asyncio.create_task(leftover())])
@@ -151,13 +165,13 @@ async def test_a_task_that_outlives_a_canceled_step_does_not_stall_a_replay(mesh
         step.cancel()
         await asyncio.wait([step])
         is_canceled.set()
-        await has_asked.wait()
+        await has_ended.wait()
         await ctx.now()
 
     async with FakeNode(mesh, crash_at=Boundary("job", "outer#0/0/inner#0", "unrecorded")):
         run = await (await mesh.start(job)).wait()
-    assert (run.error, run.attempts) == (None, 2)
-    assert ["outlived the canceled step outer#0" in each.message for each in run.warnings] == [True]
+    assert (run.attempts, has_ended.is_set()) == (2, not differs)
+    assert "outer#0/0/inner#0" in run.error["message"] if differs else run.error is None
 
 
 async def test_a_step_that_has_read_a_child_late_gets_the_same_chunks_again(mesh):

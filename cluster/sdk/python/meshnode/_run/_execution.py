@@ -29,7 +29,7 @@ from ._once import OnceGuard
 from ._open_keys import OpenKeys
 from ._options import Body, Options
 from ._order import LOOKUPS, Order
-from ._positions import CLIENT, OUTCOME, REQUEST
+from ._positions import CLIENT, REQUEST
 from ._scope import Scope, TimeoutWatch, as_prefix, current_scope
 
 log = logging.getLogger("meshnode")
@@ -157,7 +157,10 @@ class Execution(abc.ABC):
 
     @functools.cached_property
     def leftovers(self) -> Leftovers | None:
-        return None if self.order is None else Leftovers(self.order)
+        """None if no replay depends on the tasks of a step."""
+        if self.order is None or not self.is_ordered or self.undo is not None:
+            return None
+        return Leftovers(self.order, lambda: self.is_stopped)
 
     @property
     def is_last(self) -> bool:
@@ -235,10 +238,8 @@ class Execution(abc.ABC):
         if key in self._results:
             return copy.deepcopy(self._results[key])
         if scope is not None and scope.step is not None:
-            if kind != "end" and self.order is not None:
-                self._stop_leftover_task(self.order, scope, key)
-                if kind not in LOOKUPS:
-                    self._follow_leftover_task(scope, key)
+            if kind != "end" and kind not in LOOKUPS:
+                self._follow_tasks(scope, kind, key)
             scope.step.has_steps = True
             if scope.served is not None:
                 fields = scope.served.with_part(kind, key, fields)
@@ -302,25 +303,17 @@ class Execution(abc.ABC):
             self._open_keys.release(key)
         return frame
 
-    def _stop_leftover_task(self, order: Order, scope: Scope, key: str) -> None:
-        """Cancels a task that has outlived a canceled step, if it asks for a step of an earlier execution.
-
-        A function that executes again may get its cancel sooner than at first. The task could then ask with other
-        arguments, and would stall the run. But it may also be a shielded task whose work matters, hence the warning.
-        """
-        if not order.is_new(key) and key not in order.asked and (step := scope.canceled_step()) is not None:
-            self.warn_once(f"a task outlived the canceled step {step.key}, so the replay canceled it before its end")
-            order.give_up(lambda each: each.key.startswith(f"{step.key}/") and each.kind == OUTCOME)
-            raise asyncio.CancelledError
-
-    def _follow_leftover_task(self, scope: Scope, key: str) -> None:
-        """A replay does not call the function of a step that has ended, so it would not create this task."""
-        step = scope.ended_step() if self.is_ordered and not self.is_stopped and self.undo is None else None
-        if step is not None and self.leftovers is not None and key.startswith(f"{as_prefix(step.key)}/"):
+    def _follow_tasks(self, scope: Scope, kind: str, key: str) -> None:
+        """A replay does not call the function of a step that has ended, so it would not create that step's tasks."""
+        if self.is_stopped or self.leftovers is None or key.startswith(CLIENT):
+            return
+        if (step := scope.ended_step()) is not None:
+            if not key.startswith(f"{as_prefix(step.key)}/"):
+                return
             name = step.key.rpartition("/")[2].partition("#")[0]
             text = f"a task outlived the step '{name}' and takes further steps, which a replay would leave out"
             self.warn_once(f"{text}; {ADVICE}")
-            self.leftovers.follow(scope.prefix, step.key, lambda: self.is_stopped)
+        self.leftovers.note_request(scope, kind)
 
     async def confirm_start(self, execute: Frame) -> None:
         """Raises if the execution has stopped since the step was allowed, as when another task has blocked the loop."""

@@ -1,8 +1,11 @@
 """Stalls a replay that would drop the rest of a task which has outlived its step.
 
-A replay does not call the function of a step that has ended, so it does not create that step's tasks. An event without
-a position therefore marks such a task when it takes a further step, and a second one takes the mark back at its end.
-They have the kind of a cleanup's mark, since every SDK passes over those. Their key is the task's prefix.
+A replay does not call the function of a step that has ended or was canceled, so it does not create that step's tasks.
+An event without a position therefore marks a task that has taken steps and outlives its step, and a second one takes
+the mark back at the task's end. They have the kind of a cleanup's mark, since every SDK passes over those. Their key is
+the task's prefix.
+
+A shielded task is marked from its first step on. After a crash, a cancel may come before the task is created again.
 """
 
 from __future__ import annotations
@@ -10,10 +13,11 @@ from __future__ import annotations
 import asyncio
 import contextvars
 from collections.abc import Callable
+from typing import Any
 
 from ._order import Order
 from ._positions import CLEANUP, unpositioned
-from ._scope import as_prefix
+from ._scope import Scope, as_prefix
 
 ADVICE = "create the task in the handler, and await it there"
 
@@ -21,32 +25,62 @@ ADVICE = "create the task in the handler, and await it there"
 class Leftovers:
     """Those of one execution."""
 
-    def __init__(self, order: Order) -> None:
-        self._order = order
-        marks = {event["key"]: event["data"] for event in order.cleanups if event["key"].endswith("/")}
-        self._unfinished = [prefix for prefix, is_running in marks.items() if is_running]
-        self._running: set[str] = set()
+    def __init__(self, order: Order, is_stopped: Callable[[], bool]) -> None:
+        self._order, self._is_stopped = order, is_stopped
+        marks = {event["key"]: event for event in order.cleanups if event["key"].endswith("/")}
+        self._lost: dict[str, str] = {prefix: event["needs"][0] for prefix, event in marks.items() if event["data"]}
+        """The step of each unfinished task of an earlier execution, by prefix, until this one continues the task."""
+        self._running: dict[str, set[asyncio.Task[Any]]] = {}
+        """The marked tasks, by prefix. A task for a single call shares the prefix of its creator."""
 
-    def follow(self, prefix: str, step: str, is_stopped: Callable[[], bool]) -> None:
-        """The current task takes a step after the end of the step that has created it."""
-        if prefix in self._running or (task := asyncio.current_task()) is None:
+    def note_request(self, scope: Scope, kind: str) -> None:
+        """The current task asks for a step inside another, on behalf of the tasks that have created it."""
+        tasks = [(each, each.task()) for each in scope.chain() if each.task]
+        # A task for a single call has nothing left to do once the node has its request, unless it executes a function.
+        if kind == "step" or scope.ended_step():
+            tasks.append((scope, asyncio.current_task()))
+        for each, task in tasks:
+            if (step := each.step) is not None and task is not None and task is not step.task():
+                step.tasks[task] = each.prefix
+                if step.has_ended or _is_shielded(task):
+                    self.follow(task, each.prefix, step.key)
+
+    def follow(self, task: asyncio.Task[Any], prefix: str, step: str) -> None:
+        """Keeps the prefix marked until the task has ended."""
+        if task.done() or task in self._running.get(prefix, ()):
             return
 
-        def mark(is_running: bool) -> None:
-            self._order.unsent.append(unpositioned(CLEANUP, {"key": prefix, "needs": [step], "data": is_running}))
-
         def note_end(_: object) -> None:
-            self._running.discard(prefix)
-            if not is_stopped():
-                mark(False)
+            self._running[prefix].remove(task)
+            if not self._running[prefix] and not self._is_stopped():
+                self._mark(prefix, step, False)
                 self._order.flush()
 
-        self._running.add(prefix)
-        mark(True)
+        if not self._running.setdefault(prefix, set()):
+            self._mark(prefix, step, True)
+        self._running[prefix].add(task)
         task.add_done_callback(note_end, context=contextvars.Context())
 
+    def forget(self, key: str) -> None:
+        """The step's function has executed again and returned, so it does not need the tasks that it has left out."""
+        for prefix, step in self._lost_in(key):
+            self._mark(prefix, step, False)
+
     def loss_in(self, key: str) -> str | None:
-        """Why a replay must not pass this recorded step."""
-        if not any(each.startswith(f"{as_prefix(key)}/") for each in self._unfinished):
-            return None
-        return f"a task outlived step {key} and had not finished, and a replay cannot continue it; {ADVICE}"
+        """Why a replay must not pass this step."""
+        for _, step in self._lost_in(key):
+            return f"a task outlived step {step} and had not finished, and a replay cannot continue it; {ADVICE}"
+        return None
+
+    def _lost_in(self, key: str) -> list[tuple[str, str]]:
+        lost = self._lost.items()
+        return [(prefix, step) for prefix, step in lost if step == key or prefix.startswith(f"{as_prefix(key)}/")]
+
+    def _mark(self, prefix: str, step: str, is_running: bool) -> None:
+        self._lost.pop(prefix, None)
+        self._order.unsent.append(unpositioned(CLEANUP, {"key": prefix, "needs": [step], "data": is_running}))
+
+
+def _is_shielded(task: asyncio.Task[Any]) -> bool:
+    callbacks = getattr(task, "_callbacks", None) or ()
+    return any(getattr(callback, "__qualname__", "").startswith("shield.") for callback, _ in callbacks)

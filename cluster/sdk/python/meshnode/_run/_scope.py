@@ -7,6 +7,7 @@ creator's plus its creation number. A task factory assigns it, and a context var
 from __future__ import annotations
 
 import asyncio
+import functools
 import hashlib
 import sys
 import threading
@@ -125,12 +126,13 @@ class StepScope:
     """The innermost step around a scope."""
 
     key: str
+    task: weakref.ref[asyncio.Task[Any]]
+    """The one that calls its function."""
     has_steps: bool = False
     is_resumed: bool = False
     """The journal has positions inside it, which its function may reach before it takes a step."""
     has_ended: bool = False
-    is_canceled: bool = False
-    """A cancel has ended its function. Tasks that the function has created may go on."""
+    """Tasks that its function has created may go on."""
     callbacks: int = 0
     """How many its function has scheduled."""
     needs_format: bool = False
@@ -141,6 +143,11 @@ class StepScope:
     """It or a step around it has had an earlier try, among whose steps the node looks for those inside it."""
     unanswered: set[str] = field(default_factory=set)
     """The keys of the actor steps inside it whose outcome is unknown. Another try would send their messages again."""
+
+    @functools.cached_property
+    def tasks(self) -> weakref.WeakKeyDictionary[asyncio.Task[Any], str]:
+        """The further tasks inside it that have taken steps, with their prefixes."""
+        return weakref.WeakKeyDictionary()
 
 
 def _follows_interrupt(error: BaseException | None) -> bool:
@@ -166,6 +173,8 @@ class Scope:
         """The top-level package of the handler."""
         self.created_by: tuple[str, Scope] | None = None
         """For the scope of a task: the top-level package of its function, and its creator's scope."""
+        self.task: weakref.ref[asyncio.Task[Any]] | None = None
+        """For the scope of a task inside a step: that task."""
         self.is_library_task = False
         """A library has created its task, for a coroutine of asyncio such as `wait_for`."""
         self.prefix, self.timeouts, self._outer = prefix, timeouts, outer
@@ -208,10 +217,6 @@ class Scope:
     def ended_step(self) -> StepScope | None:
         """A step around it whose function has ended in any way."""
         return next((each.step for each in self.chain() if each.step and each.step.has_ended), None)
-
-    def canceled_step(self) -> StepScope | None:
-        """A step around it whose function a cancel has ended."""
-        return next((each.step for each in self.chain() if each.step and each.step.is_canceled), None)
 
     def steps(self) -> list[StepScope]:
         """The steps around it. One may occur several times."""

@@ -8,6 +8,7 @@ import functools
 import inspect
 import sys
 import time
+import weakref
 from collections.abc import Awaitable, Callable, Mapping
 from contextvars import ContextVar
 from dataclasses import dataclass, field
@@ -171,13 +172,14 @@ async def run_step(
             if answer["type"] == "execute":
                 await execution.confirm_start(answer)
         except asyncio.CancelledError as cancel:
+            _report_lost_task(execution, key)
             if (ended := await cancel_step(execution, key, changes, cancel, has_ended=False)) is not None:
                 with contextlib.suppress(Exception):
                     await replay(ended)
             raise
         if answer["type"] == "result":
-            if execution.undo is None and execution.leftovers and (loss := execution.leftovers.loss_in(key)):
-                await execution.stall(key, loss)
+            if _report_lost_task(execution, key):
+                await execution.suspend()
             return await replay(answer)
         step = ActiveStep(key, answer["idempotency_key"], answer.get("traceparent"), unanswered=unanswered)
         step.is_recorded, step.is_once = execution.handler.records_steps, "once" in fields
@@ -194,16 +196,36 @@ async def run_step(
             await changes.settle()
             recorded, value = _results.record(result, adapter, what, keep_types)
         except asyncio.CancelledError as cancel:
+            _report_lost_task(execution, key)
             await cancel_step(execution, key, changes, cancel, has_ended=False)
             raise
         except Exception as error:
+            _report_lost_task(execution, key)
             if step.has_chunks and is_retried is not None and is_retried(error):
                 execution.send("reset", key, {})
             await _record(execution, step, changes, step.failure_fields(error))
             execution.failed(key, error)
             raise
+        if execution.leftovers is not None:
+            execution.leftovers.forget(key)
         await _record(execution, step, changes, {"value": recorded})
         return value
+
+
+def _report_lost_task(execution: Execution, key: str) -> bool:
+    """Stalls the run if the step has an unfinished task that this execution does not continue."""
+    if execution.is_stopped or execution.leftovers is None or (loss := execution.leftovers.loss_in(key)) is None:
+        return False
+    execution.report_stall(key, loss)
+    return True
+
+
+def _follow_leftovers(execution: Execution, step: StepScope) -> None:
+    """The step's function has ended. Nobody expects the rest of a task that was canceled."""
+    if step.has_steps and not execution.is_stopped and execution.leftovers is not None:
+        for task, prefix in step.tasks.items():
+            if not cancel_count(task):
+                execution.leftovers.follow(task, prefix, step.key)
 
 
 def _origin(execution: Execution, step: ActiveStep, earlier: Mapping[str, Any]) -> Origin | None:
@@ -257,7 +279,7 @@ async def _execute(
     outer_scope, outer_step = current_scope.get(), current_step.get()
     order = execution.order
     is_resumed = order is not None and not order.is_live and order.encloses(step.key)
-    scope.step = own = StepScope(step.key, is_resumed=is_resumed, unanswered=step.unanswered)
+    scope.step = own = StepScope(step.key, weakref.ref(task), is_resumed=is_resumed, unanswered=step.unanswered)
     own.is_later_try = step.is_later_try
     current_scope.set(scope)
     current_step.set(step)
@@ -307,11 +329,9 @@ async def _execute(
     except Exception as error:
         await hand_over_if_signaled(execution, error)
         raise
-    except asyncio.CancelledError:
-        own.is_canceled = True
-        raise
     finally:
         step.has_ended = own.has_ended = True
+        _follow_leftovers(execution, own)
         execution.busy_tasks.remove(task)
         execution.busy_scopes.discard(scope)
         executing_scopes.discard(scope)

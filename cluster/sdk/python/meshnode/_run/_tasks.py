@@ -162,6 +162,8 @@ class _TaskFactory:
             current_scope.reset(token)
         timeouts.has_branches |= not is_first and not scope.is_plain_step
         timeouts.tasks[task] = scope
+        if scope.step is not None and scope is not creator:
+            scope.task = weakref.ref(task)
         if is_own:
             creator.note_task(task)
         if isinstance(inner, Call) and inner is not task.get_coro():

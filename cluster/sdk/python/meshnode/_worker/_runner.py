@@ -256,6 +256,6 @@ class Runner(Execution):
     def _release(self) -> None:
         """Breaks the reference cycles. Under load, collecting them would take a quarter of a short run's time."""
         self._has_news = not self.is_replaying
-        self._task = self.order = self._once_guard = self._watchdog = self.on_wait = None
+        self._task = self.order = self.leftovers = self._once_guard = self._watchdog = self.on_wait = None
         self.on_stop.clear()
         del self.timeouts
