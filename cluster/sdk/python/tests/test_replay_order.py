@@ -40,6 +40,24 @@ async def test_the_tasks_of_a_resumed_step_come_to_rest_before_its_first_recorde
     assert await search(range(4)) == []
 
 
+async def test_a_set_of_tasks_from_another_module_keeps_its_order_inside_a_step():
+    helpers, orders, kept = {"__name__": "helpers"}, [], []
+    exec("async def echo(number): return number", helpers)
+
+    @(mesh := Mesh()).agent
+    async def job(ctx: Context) -> None:
+        async def outer():
+            kept.append(tasks := {asyncio.create_task(helpers["echo"](number)) for number in range(20)})
+            orders.append([await task for task in tasks])
+            await ctx.step("inner", len, orders[-1])
+
+        await ctx.step("outer", outer)
+
+    async with FakeNode(mesh, crash_at=Boundary("job", "outer#0/inner#0", "after")):
+        run = await (await mesh.start(job)).wait()
+    assert (run.error, orders[0]) == (None, orders[1])
+
+
 async def test_a_planted_reordering_is_caught(monkeypatch):
     recorded = FakeOrder.recorded
 

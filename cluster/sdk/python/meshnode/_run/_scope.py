@@ -177,6 +177,8 @@ class Scope:
         """For the scope of a task inside a step: that task."""
         self.is_library_task = False
         """A library has created its task, for a coroutine of asyncio such as `wait_for`."""
+        self.is_program_task = False
+        """Its task executes the program's code, which may lie outside the handler's package."""
         self.prefix, self.timeouts, self._outer = prefix, timeouts, outer
         self.thread = threading.get_ident()
         """The one that has created it."""
@@ -264,6 +266,8 @@ class Scope:
         scope = self.below(f"{self.prefix}{origin}{self.count('/' + origin)}")
         scope.created_by = (module.partition(".")[0], self)
         scope.is_library_task = module.startswith("asyncio.") and is_called_by_library(self, caller)
+        frame = getattr(coroutine, "cr_frame", None)
+        scope.is_program_task = is_own or not (frame is None or scope.is_library_task or _is_library(self, frame))
         return scope
 
     def note_task(self, task: asyncio.Task[Any]) -> None:

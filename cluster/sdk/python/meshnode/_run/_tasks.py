@@ -151,8 +151,11 @@ class _TaskFactory:
             options["context"] = options["context"].copy()
             options["context"].run(current_scope.set, scope)
         token, is_own = current_scope.set(scope), scope.created_by == (scope.package, creator)
+        is_programs = scope is not creator and scope.is_program_task
+        # A step may take its first inner step later. Another factory may be eager, and journals have its order.
+        needs_order = is_own or not scope.is_plain_step or (is_programs and self._previous is None)
         try:
-            if timeouts.is_ordered and (is_own or not scope.is_plain_step) and (is_current or self._previous is None):
+            if timeouts.is_ordered and needs_order and (is_current or self._previous is None):
                 task = self._create_ordered(loop, coroutine, scope, options)
                 if not isinstance(task, _Task) and not is_first:
                     timeouts.note_foreign_task()
