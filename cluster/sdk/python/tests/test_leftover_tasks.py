@@ -11,16 +11,25 @@ from meshnode import Context, Mesh, StepTimeout
 from meshnode.testing import Boundary, FakeNode
 
 pytestmark = pytest.mark.fake_only("it crashes runs")
+LIMIT = 10_000
+
+
+def expire_limits():
+    """Runs the timers of the limits now, so that no test depends on the machine's speed."""
+    loop = asyncio.get_running_loop()
+    for timer in list(loop._scheduled):
+        if not timer.cancelled() and LIMIT - 100 < timer.when() - loop.time() <= LIMIT:
+            loop.call_soon(timer._callback, *timer._args, context=timer._context)
 
 
 async def by_timeout(ctx, outer, is_due):
     with contextlib.suppress(asyncio.TimeoutError):
-        await asyncio.wait_for(ctx.step("outer", outer), 0.1)
+        await asyncio.wait_for(ctx.step("outer", outer), LIMIT)
 
 
 async def by_step_timeout(ctx, outer, is_due):
     with contextlib.suppress(StepTimeout):
-        await ctx.with_options(timeout=0.1).step("outer", outer)
+        await ctx.with_options(timeout=LIMIT).step("outer", outer)
 
 
 async def by_cancel(ctx, outer, is_due):
@@ -44,6 +53,7 @@ def transfers(interrupt, moment, effects):
         async def reach(place):
             if place == moment:
                 is_due.set()
+                expire_limits()
                 await is_over.wait()
 
         async def book(what):
@@ -95,7 +105,7 @@ async def test_a_shielded_task_finishes_once_or_stalls_the_run(interrupt, moment
 async def test_a_replay_stalls_if_the_task_was_inside_a_step_at_the_end_of_its_own(end, shape):
     @(mesh := Mesh()).agent
     async def job(ctx: Context) -> None:
-        tasks, has_begun, is_over = [], asyncio.Event(), asyncio.Event()
+        tasks, has_begun, is_over, has_debited = [], asyncio.Event(), asyncio.Event(), asyncio.Event()
 
         async def book():
             has_begun.set()
@@ -106,8 +116,8 @@ async def test_a_replay_stalls_if_the_task_was_inside_a_step_at_the_end_of_its_o
 
         async def transfer():
             await (asyncio.gather(debit()) if shape == "gather" else debit() if shape == "plain" else limited())
-            is_over.clear()
-            await is_over.wait()
+            has_debited.set()
+            await asyncio.Future()
 
         def limited():
             return asyncio.wait_for(debit(), 60)
@@ -127,7 +137,7 @@ async def test_a_replay_stalls_if_the_task_was_inside_a_step_at_the_end_of_its_o
         await asyncio.gather(step, return_exceptions=True)
         if shape != "only a step":
             is_over.set()
-        await ctx.step("next", asyncio.sleep, 0.02)
+            await ctx.step("next", has_debited.wait)
         await ctx.now()
 
     async with FakeNode(mesh, crash_at=Boundary("job", "now#0", "before")):
@@ -139,16 +149,17 @@ async def test_a_replay_stalls_if_the_task_was_inside_a_step_at_the_end_of_its_o
 async def test_a_replay_goes_on_if_it_drops_no_work(rest):
     @(mesh := Mesh()).agent
     async def job(ctx: Context) -> None:
-        tasks = []
+        tasks, is_idle = [], asyncio.Event()
 
         async def idle():
             if rest == "a canceled task":
                 await ctx.step("inner", int)
+            is_idle.set()
             await asyncio.Future()
 
         async def outer():
             tasks.append(asyncio.create_task(ctx.receive("never") if rest == "a wait" else idle()))
-            await ctx.step("pause", asyncio.sleep, 0.02)
+            await ctx.step("pause", int if rest == "a wait" else is_idle.wait)
             if rest == "a canceled task":
                 tasks[0].cancel()
 
@@ -188,3 +199,104 @@ async def test_a_step_that_executes_again_without_its_shielded_task_stalls_unles
         assert (run.error, run.attempts) == (None, 3)
     else:
         assert "a task outlived step outer#0 and" in run.error["message"]
+
+
+SHAPES = {
+    "shield": asyncio.shield,
+    "shield of gather": lambda work: asyncio.shield(asyncio.gather(work)),
+    "shield of wait_for": lambda work: asyncio.shield(asyncio.wait_for(work, 60)),
+    "wait": lambda work: asyncio.wait([asyncio.create_task(work)]),
+    "await": asyncio.create_task,
+    "gather": asyncio.gather,
+}
+
+
+@pytest.mark.parametrize("has_finished", [False, True])
+@pytest.mark.parametrize("shape", [each for each in SHAPES if each != "wait"])
+async def test_a_replay_stalls_if_a_shielded_task_had_taken_no_step_yet(shape, has_finished):
+    @(mesh := Mesh()).agent
+    async def job(ctx: Context) -> None:
+        tasks, is_due, is_over = [], asyncio.Event(), asyncio.Event()
+
+        async def transfer():
+            tasks.extend(asyncio.all_tasks() - before)
+            is_due.set()
+            await is_over.wait()
+            await ctx.step("debit", int)
+
+        async def outer():
+            before.update(asyncio.all_tasks())
+            await SHAPES[shape](transfer())
+
+        before = set()
+        await by_cancel(ctx, outer, is_due)
+        if has_finished:
+            is_over.set()
+            await asyncio.gather(*tasks, return_exceptions=True)
+        await ctx.now()
+
+    async with FakeNode(mesh, crash_at=Boundary("job", "now#0", "before")):
+        run = await (await mesh.start(job)).wait(timeout=30)
+    if "shield" in shape and not has_finished:
+        assert "a task outlived step outer#0 and" in run.error["message"]
+    else:
+        assert (run.error, run.attempts) == (None, 2)
+
+
+@pytest.mark.parametrize("shape", SHAPES)
+async def test_a_replay_creates_a_task_again_before_the_cancel_that_it_would_survive(shape):
+    """The crash comes between the outcome that causes the cancel and the cancel. The debit is still open."""
+    effects, survives = [], shape not in ("await", "gather")
+
+    @(mesh := Mesh()).agent
+    async def job(ctx: Context) -> None:
+        is_due, is_over, has_ended = asyncio.Event(), asyncio.Event(), asyncio.Event()
+
+        async def debit():
+            is_due.set()
+            await is_over.wait()
+
+        async def transfer():
+            await ctx.step("debit", debit)
+            await ctx.step("credit", effects.append, "credit")
+            has_ended.set()
+
+        async def outer():
+            await asyncio.to_thread(int)
+            await SHAPES[shape](transfer())
+
+        await by_cancel(ctx, outer, is_due)
+        is_over.set()
+        if survives:
+            await asyncio.wait_for(has_ended.wait(), 20)
+
+    async with FakeNode(mesh, crash_at=Boundary("job", "other#0", "after")) as node:
+        run = await (await mesh.start(job)).wait(timeout=30)
+    assert (run.error, run.attempts, effects) == (None, 2, ["credit"] * survives)
+    events = [event["kind"] for _, frame in node.frames for event in frame.get("events", ())]
+    assert ("request" in events) == survives
+
+
+@pytest.mark.parametrize("end", ["returns", "fails"])
+async def test_a_task_is_marked_before_the_outcome_of_its_step(end):
+    @(mesh := Mesh()).agent
+    async def job(ctx: Context) -> None:
+        tasks, has_debited = [], asyncio.Event()
+
+        async def transfer():
+            await ctx.step("debit", int)
+            has_debited.set()
+            await asyncio.Future()
+
+        async def outer():
+            tasks.append(asyncio.create_task(transfer()))
+            await has_debited.wait()
+            if end == "fails":
+                raise ValueError
+
+        with contextlib.suppress(ValueError):
+            await ctx.step("outer", outer)
+
+    async with FakeNode(mesh, crash_at=Boundary("job", "outer#0", "after")):
+        run = await (await mesh.start(job)).wait(timeout=30)
+    assert "a task outlived step outer#0 and" in run.error["message"]

@@ -313,7 +313,7 @@ class Execution(abc.ABC):
             name = step.key.rpartition("/")[2].partition("#")[0]
             text = f"a task outlived the step '{name}' and takes further steps, which a replay would leave out"
             self.warn_once(f"{text}; {ADVICE}")
-        self.leftovers.note_request(scope, kind)
+        self.leftovers.note_request(scope, kind, key)
 
     async def confirm_start(self, execute: Frame) -> None:
         """Raises if the execution has stopped since the step was allowed, as when another task has blocked the loop."""

@@ -1,11 +1,13 @@
-"""Stalls a replay that would drop the rest of a task which has outlived its step.
+"""Continues a task that has outlived its step, or stalls a replay that would drop the rest of it.
 
 A replay does not call the function of a step that has ended or was canceled, so it does not create that step's tasks.
 An event without a position therefore marks a task that has taken steps and outlives its step, and a second one takes
 the mark back at the task's end. They have the kind of a cleanup's mark, since every SDK passes over those. Their key is
 the task's prefix.
 
-A shielded task is marked from its first step on. After a crash, a cancel may come before the task is created again.
+A step that is still open executes again, and its cancel could then come before it has created the task. So the first
+request of a task that may survive a cancel has a position, which holds back what has followed it. A step's own timeout
+follows the clock, so a shielded task is also marked from its first step on.
 """
 
 from __future__ import annotations
@@ -16,8 +18,9 @@ from collections.abc import Callable
 from typing import Any
 
 from ._order import Order
-from ._positions import CLEANUP, unpositioned
-from ._scope import Scope, as_prefix
+from ._positions import CLEANUP, REQUEST, unpositioned
+from ._scope import Scope, StepScope, as_prefix
+from ._ties import Tie, tie_of
 
 ADVICE = "create the task in the handler, and await it there"
 
@@ -33,24 +36,52 @@ class Leftovers:
         self._running: dict[str, set[asyncio.Task[Any]]] = {}
         """The marked tasks, by prefix. A task for a single call shares the prefix of its creator."""
 
-    def note_request(self, scope: Scope, kind: str) -> None:
+    def note_request(self, scope: Scope, kind: str, key: str) -> None:
         """The current task asks for a step inside another, on behalf of the tasks that have created it."""
-        tasks = [(each, each.task()) for each in scope.chain() if each.task]
+        tasks = [(each, each.task(), each.is_program_task) for each in scope.chain() if each.task]
         # A task for a single call has nothing left to do once the node has its request, unless it executes a function.
         if kind == "step" or scope.ended_step():
-            tasks.append((scope, asyncio.current_task()))
-        for each, task in tasks:
-            if (step := each.step) is not None and task is not None and task is not step.task():
-                step.tasks[task] = each.prefix
-                if step.has_ended or _is_shielded(task):
-                    self.follow(task, each.prefix, step.key)
+            tasks.append((scope, asyncio.current_task(), False))
+        needs_position = False
+        for each, task, is_programs in tasks:
+            if (step := each.step) is None or task is None or task is step.task():
+                continue
+            tie = tie_of(task)
+            # A library cancels its own tasks.
+            may_survive = tie is Tie.SHIELDED or (tie is Tie.LOOSE and is_programs)
+            needs_position |= may_survive and task not in step.tasks and not step.has_ended
+            step.tasks[task] = each.prefix
+            if step.has_ended or tie is Tie.SHIELDED:
+                self._follow(task, each.prefix, step.key)
+        if needs_position and self._order.is_new(key):
+            self._order.record(REQUEST, key, [key])
 
-    def follow(self, task: asyncio.Task[Any], prefix: str, step: str) -> None:
+    def note_end(self, step: StepScope, tasks: dict[asyncio.Task[Any], str]) -> None:
+        """The step's function has ended, and these tasks may go on. Their marks must precede the step's outcome."""
+        if running := [task for task in tasks if not task.done()]:
+            for task in running:
+                self._follow(task, tasks[task], step.key)
+            self._order.flush()
+
+    def forget(self, key: str) -> None:
+        """The step's function has executed again and returned, so it does not need the tasks that it has left out."""
+        if lost := self._lost_in(key):
+            for prefix, step in lost:
+                self._mark(prefix, step, False)
+            self._order.flush()
+
+    def loss_in(self, key: str) -> str | None:
+        """Why a replay must not pass this step."""
+        for _, step in self._lost_in(key):
+            return f"a task outlived step {step} and had not finished, and a replay cannot continue it; {ADVICE}"
+        return None
+
+    def _follow(self, task: asyncio.Task[Any], prefix: str, step: str) -> None:
         """Keeps the prefix marked until the task has ended."""
         if task.done() or task in self._running.get(prefix, ()):
             return
 
-        def note_end(_: object) -> None:
+        def unmark(_: object) -> None:
             self._running[prefix].remove(task)
             if not self._running[prefix] and not self._is_stopped():
                 self._mark(prefix, step, False)
@@ -59,18 +90,7 @@ class Leftovers:
         if not self._running.setdefault(prefix, set()):
             self._mark(prefix, step, True)
         self._running[prefix].add(task)
-        task.add_done_callback(note_end, context=contextvars.Context())
-
-    def forget(self, key: str) -> None:
-        """The step's function has executed again and returned, so it does not need the tasks that it has left out."""
-        for prefix, step in self._lost_in(key):
-            self._mark(prefix, step, False)
-
-    def loss_in(self, key: str) -> str | None:
-        """Why a replay must not pass this step."""
-        for _, step in self._lost_in(key):
-            return f"a task outlived step {step} and had not finished, and a replay cannot continue it; {ADVICE}"
-        return None
+        task.add_done_callback(unmark, context=contextvars.Context())
 
     def _lost_in(self, key: str) -> list[tuple[str, str]]:
         lost = self._lost.items()
@@ -79,8 +99,3 @@ class Leftovers:
     def _mark(self, prefix: str, step: str, is_running: bool) -> None:
         self._lost.pop(prefix, None)
         self._order.unsent.append(unpositioned(CLEANUP, {"key": prefix, "needs": [step], "data": is_running}))
-
-
-def _is_shielded(task: asyncio.Task[Any]) -> bool:
-    callbacks = getattr(task, "_callbacks", None) or ()
-    return any(getattr(callback, "__qualname__", "").startswith("shield.") for callback, _ in callbacks)

@@ -13,7 +13,7 @@ from .._network._connection import Frame
 
 OUTCOME = "outcome"
 REQUEST = "request"
-"""The function has asked for a step after an `asyncio.sleep`, so no outcome tells when."""
+"""The function has asked for a step, and no outcome tells when: after an `asyncio.sleep`, or in a step's new task."""
 READ = "read"
 """The function has read chunks of a child."""
 FORMAT = "format"

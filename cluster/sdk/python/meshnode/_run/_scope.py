@@ -149,6 +149,11 @@ class StepScope:
         """The further tasks inside it that have taken steps, with their prefixes."""
         return weakref.WeakKeyDictionary()
 
+    @functools.cached_property
+    def shielded(self) -> weakref.WeakKeyDictionary[asyncio.Task[Any], str]:
+        """The program's tasks inside it that began under a shield, with their prefixes."""
+        return weakref.WeakKeyDictionary()
+
 
 def _follows_interrupt(error: BaseException | None) -> bool:
     """Whether the error is a cancel or a timeout, or was raised while one was being handled."""

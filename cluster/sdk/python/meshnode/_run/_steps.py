@@ -220,12 +220,14 @@ def _report_lost_task(execution: Execution, key: str) -> bool:
     return True
 
 
-def _follow_leftovers(execution: Execution, step: StepScope) -> None:
-    """The step's function has ended. Nobody expects the rest of a task that was canceled."""
-    if step.has_steps and not execution.is_stopped and execution.leftovers is not None:
-        for task, prefix in step.tasks.items():
-            if not cancel_count(task):
-                execution.leftovers.follow(task, prefix, step.key)
+def _follow_leftovers(execution: Execution, step: StepScope, *, has_returned: bool) -> None:
+    """The step's function has ended. Nobody expects the rest of a task that was canceled.
+
+    A task without steps counts only if it is shielded and the function has not returned. Others may be meant to stay.
+    """
+    if (step.has_steps or not has_returned) and not execution.is_stopped and execution.leftovers is not None:
+        tasks = [*step.tasks.items(), *(() if has_returned else step.shielded.items())]
+        execution.leftovers.note_end(step, {task: prefix for task, prefix in tasks if not cancel_count(task)})
 
 
 def _origin(execution: Execution, step: ActiveStep, earlier: Mapping[str, Any]) -> Origin | None:
@@ -331,7 +333,7 @@ async def _execute(
         raise
     finally:
         step.has_ended = own.has_ended = True
-        _follow_leftovers(execution, own)
+        _follow_leftovers(execution, own, has_returned=sys.exc_info()[1] is handled)
         execution.busy_tasks.remove(task)
         execution.busy_scopes.discard(scope)
         executing_scopes.discard(scope)

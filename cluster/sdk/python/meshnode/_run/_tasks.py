@@ -17,7 +17,8 @@ from typing import Any
 
 from .. import _patches, _threads
 from ._awaits import Call
-from ._scope import Scope, current_scope, is_in
+from ._scope import Scope, StepScope, current_scope, is_in
+from ._ties import Tie, tie_of
 from ._wakeups import Wakeup, Wakeups, is_in_delivery
 from ._wrappers import module_of, unwrapped
 
@@ -167,6 +168,8 @@ class _TaskFactory:
         timeouts.tasks[task] = scope
         if scope.step is not None and scope is not creator:
             scope.task = weakref.ref(task)
+            if is_programs and timeouts.is_ordered:
+                loop.call_soon(_note_shield, scope.step, task, scope.prefix, context=contextvars.Context())
         if is_own:
             creator.note_task(task)
         if isinstance(inner, Call) and inner is not task.get_coro():
@@ -194,6 +197,12 @@ class _TaskFactory:
         if sys.version_info >= (3, 11):
             options["context"] = idle.context
         return _Task(draft.get_coro(), place, loop=loop, **options)
+
+
+def _note_shield(step: StepScope, task: asyncio.Task[Any], prefix: str) -> None:
+    """By now the task's creator awaits something."""
+    if tie_of(task) is Tie.SHIELDED:
+        step.shielded[task] = prefix
 
 
 def _is_current(creator: Scope, coroutine: Any, inner: Any) -> bool:
