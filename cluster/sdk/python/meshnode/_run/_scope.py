@@ -7,6 +7,7 @@ creator's plus its creation number. A task factory assigns it, and a context var
 from __future__ import annotations
 
 import asyncio
+import functools
 import hashlib
 import sys
 import threading
@@ -125,12 +126,13 @@ class StepScope:
     """The innermost step around a scope."""
 
     key: str
+    task: weakref.ref[asyncio.Task[Any]]
+    """The one that calls its function."""
     has_steps: bool = False
     is_resumed: bool = False
     """The journal has positions inside it, which its function may reach before it takes a step."""
     has_ended: bool = False
-    is_canceled: bool = False
-    """A cancel has ended its function. Tasks that the function has created may go on."""
+    """Tasks that its function has created may go on."""
     callbacks: int = 0
     """How many its function has scheduled."""
     needs_format: bool = False
@@ -141,6 +143,16 @@ class StepScope:
     """It or a step around it has had an earlier try, among whose steps the node looks for those inside it."""
     unanswered: set[str] = field(default_factory=set)
     """The keys of the actor steps inside it whose outcome is unknown. Another try would send their messages again."""
+
+    @functools.cached_property
+    def tasks(self) -> weakref.WeakKeyDictionary[asyncio.Task[Any], str]:
+        """The further tasks inside it that have taken steps, with their prefixes."""
+        return weakref.WeakKeyDictionary()
+
+    @functools.cached_property
+    def shielded(self) -> weakref.WeakKeyDictionary[asyncio.Task[Any], str]:
+        """The program's tasks inside it that began under a shield, with their prefixes."""
+        return weakref.WeakKeyDictionary()
 
 
 def _follows_interrupt(error: BaseException | None) -> bool:
@@ -166,8 +178,12 @@ class Scope:
         """The top-level package of the handler."""
         self.created_by: tuple[str, Scope] | None = None
         """For the scope of a task: the top-level package of its function, and its creator's scope."""
+        self.task: weakref.ref[asyncio.Task[Any]] | None = None
+        """For the scope of a task inside a step: that task."""
         self.is_library_task = False
         """A library has created its task, for a coroutine of asyncio such as `wait_for`."""
+        self.is_program_task = False
+        """Its task executes the program's code, which may lie outside the handler's package."""
         self.prefix, self.timeouts, self._outer = prefix, timeouts, outer
         self.thread = threading.get_ident()
         """The one that has created it."""
@@ -208,10 +224,6 @@ class Scope:
     def ended_step(self) -> StepScope | None:
         """A step around it whose function has ended in any way."""
         return next((each.step for each in self.chain() if each.step and each.step.has_ended), None)
-
-    def canceled_step(self) -> StepScope | None:
-        """A step around it whose function a cancel has ended."""
-        return next((each.step for each in self.chain() if each.step and each.step.is_canceled), None)
 
     def steps(self) -> list[StepScope]:
         """The steps around it. One may occur several times."""
@@ -259,6 +271,8 @@ class Scope:
         scope = self.below(f"{self.prefix}{origin}{self.count('/' + origin)}")
         scope.created_by = (module.partition(".")[0], self)
         scope.is_library_task = module.startswith("asyncio.") and is_called_by_library(self, caller)
+        frame = getattr(coroutine, "cr_frame", None)
+        scope.is_program_task = is_own or not (frame is None or scope.is_library_task or _is_library(self, frame))
         return scope
 
     def note_task(self, task: asyncio.Task[Any]) -> None:

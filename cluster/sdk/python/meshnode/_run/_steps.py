@@ -8,6 +8,7 @@ import functools
 import inspect
 import sys
 import time
+import weakref
 from collections.abc import Awaitable, Callable, Mapping
 from contextvars import ContextVar
 from dataclasses import dataclass, field
@@ -171,13 +172,14 @@ async def run_step(
             if answer["type"] == "execute":
                 await execution.confirm_start(answer)
         except asyncio.CancelledError as cancel:
+            _report_lost_task(execution, key)
             if (ended := await cancel_step(execution, key, changes, cancel, has_ended=False)) is not None:
                 with contextlib.suppress(Exception):
                     await replay(ended)
             raise
         if answer["type"] == "result":
-            if execution.undo is None and execution.leftovers and (loss := execution.leftovers.loss_in(key)):
-                await execution.stall(key, loss)
+            if _report_lost_task(execution, key):
+                await execution.suspend()
             return await replay(answer)
         step = ActiveStep(key, answer["idempotency_key"], answer.get("traceparent"), unanswered=unanswered)
         step.is_recorded, step.is_once = execution.handler.records_steps, "once" in fields
@@ -194,16 +196,38 @@ async def run_step(
             await changes.settle()
             recorded, value = _results.record(result, adapter, what, keep_types)
         except asyncio.CancelledError as cancel:
+            _report_lost_task(execution, key)
             await cancel_step(execution, key, changes, cancel, has_ended=False)
             raise
         except Exception as error:
+            _report_lost_task(execution, key)
             if step.has_chunks and is_retried is not None and is_retried(error):
                 execution.send("reset", key, {})
             await _record(execution, step, changes, step.failure_fields(error))
             execution.failed(key, error)
             raise
+        if execution.leftovers is not None:
+            execution.leftovers.forget(key)
         await _record(execution, step, changes, {"value": recorded})
         return value
+
+
+def _report_lost_task(execution: Execution, key: str) -> bool:
+    """Stalls the run if the step has an unfinished task that this execution does not continue."""
+    if execution.is_stopped or execution.leftovers is None or (loss := execution.leftovers.loss_in(key)) is None:
+        return False
+    execution.report_stall(key, loss)
+    return True
+
+
+def _follow_leftovers(execution: Execution, step: StepScope, *, has_returned: bool) -> None:
+    """The step's function has ended. Nobody expects the rest of a task that was canceled.
+
+    A task without steps counts only if it is shielded and the function has not returned. Others may be meant to stay.
+    """
+    if (step.has_steps or not has_returned) and not execution.is_stopped and execution.leftovers is not None:
+        tasks = [*step.tasks.items(), *(() if has_returned else step.shielded.items())]
+        execution.leftovers.note_end(step, {task: prefix for task, prefix in tasks if not cancel_count(task)})
 
 
 def _origin(execution: Execution, step: ActiveStep, earlier: Mapping[str, Any]) -> Origin | None:
@@ -257,7 +281,7 @@ async def _execute(
     outer_scope, outer_step = current_scope.get(), current_step.get()
     order = execution.order
     is_resumed = order is not None and not order.is_live and order.encloses(step.key)
-    scope.step = own = StepScope(step.key, is_resumed=is_resumed, unanswered=step.unanswered)
+    scope.step = own = StepScope(step.key, weakref.ref(task), is_resumed=is_resumed, unanswered=step.unanswered)
     own.is_later_try = step.is_later_try
     current_scope.set(scope)
     current_step.set(step)
@@ -307,11 +331,9 @@ async def _execute(
     except Exception as error:
         await hand_over_if_signaled(execution, error)
         raise
-    except asyncio.CancelledError:
-        own.is_canceled = True
-        raise
     finally:
         step.has_ended = own.has_ended = True
+        _follow_leftovers(execution, own, has_returned=sys.exc_info()[1] is handled)
         execution.busy_tasks.remove(task)
         execution.busy_scopes.discard(scope)
         executing_scopes.discard(scope)

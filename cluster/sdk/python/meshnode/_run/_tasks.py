@@ -17,7 +17,8 @@ from typing import Any
 
 from .. import _patches, _threads
 from ._awaits import Call
-from ._scope import Scope, current_scope, is_in
+from ._scope import Scope, StepScope, current_scope, is_in
+from ._ties import Tie, tie_of
 from ._wakeups import Wakeup, Wakeups, is_in_delivery
 from ._wrappers import module_of, unwrapped
 
@@ -151,8 +152,11 @@ class _TaskFactory:
             options["context"] = options["context"].copy()
             options["context"].run(current_scope.set, scope)
         token, is_own = current_scope.set(scope), scope.created_by == (scope.package, creator)
+        is_programs = scope is not creator and scope.is_program_task
+        # A step may take its first inner step later. Another factory may be eager, and journals have its order.
+        needs_order = is_own or not scope.is_plain_step or (is_programs and self._previous is None)
         try:
-            if timeouts.is_ordered and (is_own or not scope.is_plain_step) and (is_current or self._previous is None):
+            if timeouts.is_ordered and needs_order and (is_current or self._previous is None):
                 task = self._create_ordered(loop, coroutine, scope, options)
                 if not isinstance(task, _Task) and not is_first:
                     timeouts.note_foreign_task()
@@ -162,6 +166,10 @@ class _TaskFactory:
             current_scope.reset(token)
         timeouts.has_branches |= not is_first and not scope.is_plain_step
         timeouts.tasks[task] = scope
+        if scope.step is not None and scope is not creator:
+            scope.task = weakref.ref(task)
+            if is_programs and timeouts.is_ordered:
+                loop.call_soon(_note_shield, scope.step, task, scope.prefix, context=contextvars.Context())
         if is_own:
             creator.note_task(task)
         if isinstance(inner, Call) and inner is not task.get_coro():
@@ -189,6 +197,12 @@ class _TaskFactory:
         if sys.version_info >= (3, 11):
             options["context"] = idle.context
         return _Task(draft.get_coro(), place, loop=loop, **options)
+
+
+def _note_shield(step: StepScope, task: asyncio.Task[Any], prefix: str) -> None:
+    """By now the task's creator awaits something."""
+    if tie_of(task) is Tie.SHIELDED:
+        step.shielded[task] = prefix
 
 
 def _is_current(creator: Scope, coroutine: Any, inner: Any) -> bool:
