@@ -219,13 +219,13 @@ async def test_a_replay_stalls_if_a_shielded_task_had_taken_no_step_yet(shape, h
         tasks, is_due, is_over = [], asyncio.Event(), asyncio.Event()
 
         async def transfer():
-            tasks.extend(asyncio.all_tasks() - before)
+            tasks.extend(set(ctx._execution.timeouts.tasks) - before)
             is_due.set()
             await is_over.wait()
             await ctx.step("debit", int)
 
         async def outer():
-            before.update(asyncio.all_tasks())
+            before.update(ctx._execution.timeouts.tasks)
             await SHAPES[shape](transfer())
 
         before = set()
@@ -300,3 +300,59 @@ async def test_a_task_is_marked_before_the_outcome_of_its_step(end):
     async with FakeNode(mesh, crash_at=Boundary("job", "outer#0", "after")):
         run = await (await mesh.start(job)).wait(timeout=30)
     assert "a task outlived step outer#0 and" in run.error["message"]
+
+
+@pytest.mark.parametrize("shape", ["await", "gather", "only a step"])
+async def test_the_other_branch_of_a_failed_gather_does_not_stall_a_replay(shape):
+    @(mesh := Mesh()).agent
+    async def job(ctx: Context) -> None:
+        has_begun = asyncio.Event()
+
+        async def wait():
+            has_begun.set()
+            await asyncio.Future()
+
+        async def inner():
+            await ctx.step("slow", wait)
+
+        async def slow():
+            await SHAPES[shape](inner())
+
+        async def fail():
+            await has_begun.wait()
+            raise ValueError
+
+        async def outer():
+            await asyncio.gather(fail(), ctx.step("slow", wait) if shape == "only a step" else slow())
+
+        with contextlib.suppress(ValueError):
+            await ctx.step("outer", outer)
+        await ctx.now()
+
+    async with FakeNode(mesh, crash_at=Boundary("job", "now#0", "before")):
+        run = await (await mesh.start(job)).wait(timeout=30)
+    assert (run.error, run.attempts) == (None, 2)
+
+
+async def test_a_marked_task_that_a_replay_has_finished_is_not_lost():
+    @(mesh := Mesh()).agent
+    async def job(ctx: Context) -> None:
+        tasks, has_debited = [], asyncio.Event()
+
+        async def transfer():
+            await ctx.step("debit", int)
+            has_debited.set()
+            if ctx.attempt == 1:
+                await asyncio.Future()
+
+        async def outer():
+            tasks.append(asyncio.create_task(transfer()))
+            await (has_debited.wait() if ctx.attempt == 1 else tasks[0])
+            raise ValueError
+
+        with contextlib.suppress(ValueError):
+            await ctx.step("outer", outer)
+
+    async with FakeNode(mesh, crash_at=Boundary("job", "outer#0", "unrecorded")):
+        run = await (await mesh.start(job)).wait(timeout=30)
+    assert (run.error, run.attempts) == (None, 2)

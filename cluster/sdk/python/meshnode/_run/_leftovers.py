@@ -51,7 +51,7 @@ class Leftovers:
             may_survive = tie is Tie.SHIELDED or (tie is Tie.LOOSE and is_programs)
             needs_position |= may_survive and task not in step.tasks and not step.has_ended
             step.tasks[task] = each.prefix
-            if step.has_ended or tie is Tie.SHIELDED:
+            if step.has_ended or tie is Tie.SHIELDED or each.prefix in self._lost:
                 self._follow(task, each.prefix, step.key)
         if needs_position and self._order.is_new(key):
             self._order.record(REQUEST, key, [key])

@@ -32,6 +32,7 @@ from ._served import ServedCall
 from ._stalls import offer_input
 from ._step_changes import StepChanges, watching
 from ._thread_keys import THREAD_SCOPE
+from ._ties import is_abandoned
 
 _ARGUMENT_CHARACTERS_MAX = 16 << 10
 _TRIES_MAX = 63
@@ -221,13 +222,14 @@ def _report_lost_task(execution: Execution, key: str) -> bool:
 
 
 def _follow_leftovers(execution: Execution, step: StepScope, *, has_returned: bool) -> None:
-    """The step's function has ended. Nobody expects the rest of a task that was canceled.
+    """The step's function has ended. Nobody expects the rest of a task that was canceled or abandoned.
 
     A task without steps counts only if it is shielded and the function has not returned. Others may be meant to stay.
     """
     if (step.has_steps or not has_returned) and not execution.is_stopped and execution.leftovers is not None:
         tasks = [*step.tasks.items(), *(() if has_returned else step.shielded.items())]
-        execution.leftovers.note_end(step, {task: prefix for task, prefix in tasks if not cancel_count(task)})
+        wanted = {task: prefix for task, prefix in tasks if not cancel_count(task) and not is_abandoned(task)}
+        execution.leftovers.note_end(step, wanted)
 
 
 def _origin(execution: Execution, step: ActiveStep, earlier: Mapping[str, Any]) -> Origin | None:

@@ -18,16 +18,39 @@ class Tie(enum.Enum):
 
 
 def tie_of(future: asyncio.Future[Any]) -> Tie:
-    ties = {_tie_through(callback) for callback, _ in getattr(future, "_callbacks", None) or ()}
+    ties = {_tie_through(callback) for callback in _callbacks(future)}
     return Tie.SHIELDED if Tie.SHIELDED in ties else Tie.AWAITED if Tie.AWAITED in ties else Tie.LOOSE
 
 
+def is_abandoned(future: asyncio.Future[Any]) -> bool:
+    """Whether it works for a `gather` that has already raised the error of another branch."""
+    waiters = [waiter for callback in _callbacks(future) if (waiter := _waiter_of(callback)) is not None]
+    return bool(waiters) and all(waiter.done() or is_abandoned(waiter) for waiter in waiters)
+
+
+def _callbacks(future: asyncio.Future[Any]) -> list[Any]:
+    return [callback for callback, _ in getattr(future, "_callbacks", None) or ()]
+
+
+def _owner_of(callback: Any) -> str:
+    return str(getattr(callback, "__qualname__", "")).partition(".")[0]
+
+
+def _waiter_of(callback: Any) -> asyncio.Future[Any] | None:
+    """The `gather` or the task that has added the callback."""
+    waiter = getattr(callback, "__self__", None)
+    if _owner_of(callback) == "gather":
+        with contextlib.suppress(AttributeError, ValueError):  # It is not asyncio's.
+            waiter = callback.__closure__[callback.__code__.co_freevars.index("outer")].cell_contents
+    elif _owner_of(callback) == "TaskGroup":
+        waiter = getattr(waiter, "_parent_task", None)
+    return waiter if isinstance(waiter, asyncio.Future) else None
+
+
 def _tie_through(callback: Any) -> Tie:
-    owner = getattr(callback, "__qualname__", "").partition(".")[0]
+    owner, waiter = _owner_of(callback), _waiter_of(callback)
     if owner == "shield":
         return Tie.SHIELDED
-    if owner == "gather":
-        with contextlib.suppress(AttributeError, ValueError):  # It is not asyncio's.
-            return tie_of(callback.__closure__[callback.__code__.co_freevars.index("outer")].cell_contents)
-    is_awaited = owner == "TaskGroup" or isinstance(getattr(callback, "__self__", None), asyncio.Task)
-    return Tie.AWAITED if is_awaited else Tie.LOOSE
+    if owner == "gather" and waiter is not None:
+        return tie_of(waiter)
+    return Tie.AWAITED if owner == "TaskGroup" or isinstance(waiter, asyncio.Task) else Tie.LOOSE
