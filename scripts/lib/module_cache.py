@@ -74,7 +74,7 @@ class Job:
     def key(self) -> str:
         parts = [self.portable(f"{argument}/") for argument in self.arguments]
         parts += map(self.fingerprint, [Path(self.frontend), *self.sources])
-        # Our code finds files through this macro. The packages only print it.
+        # Our code finds files through this macro. The packages and the tests' macros only print it.
         own = [file for file in self.sources if not file.is_relative_to(self.root / ".build")]
         if any(b"#filePath" in file.read_bytes() for file in own):
             parts.append(str(self.root))
