@@ -108,7 +108,7 @@ final class WorkerConnection: Sendable {
         var tooOld: NodeTooOld?
         do {
             while true {
-                for line in try await self.connection.take().flatMap({ $0.readableBytesView.split(separator: 0x0A) }) {
+                for line in try await self.connection.take().flatMap({ Array(buffer: $0).split(separator: 0x0A) }) {
                     try self.handle(Array(line))
                 }
             }
