@@ -77,10 +77,13 @@ export class Socket {
     stream.on("error", ({ message, code }) => fail(`is unreachable: ${message || code}`, connectionHint(message)));
     stream.write(`${lines.join("\r\n")}\r\n\r\n`);
     const timers = process.getBuiltinModule("node:timers");
+    // Ticks do not pile up, so the time in which the program has blocked the event loop is not the node's silence.
+    let seconds = 0;
     const timer = timers.setTimeout(() => {
+      if (++seconds * 1000 < HANDSHAKE_MS) return void timer.refresh();
       details.is_silent = true;
       fail(`has not answered within ${HANDSHAKE_MS / 1000} s`);
-    }, HANDSHAKE_MS);
+    }, 1000);
     if (isBackground) for (const each of [stream, timer]) each.unref();
     return promise.finally(() => timers.clearTimeout(timer));
   }
