@@ -124,7 +124,7 @@ struct ActorTakeoverTests {
         }
     }
 
-    @Test("a removed table is forgotten if the spec has no room for it")
+    @Test("a removed table whose schema has no room in the spec returns only with a migration")
     func largeRemovedTable() throws {
         let text = String(repeating: "x", count: 70_000)
         let large = #"{"description": "\#(text)"}"#
@@ -132,6 +132,12 @@ struct ActorTakeoverTests {
         let full = try storedSpec(after: [tableCode("1", large), code("2", large)])
         #expect(fitting.contract?.tables?.count == 1)
         #expect(full.contract?.tables == nil)
+        let rules = try #require(ActorTakeover(of: full))
+        let (plain, migrating) = (try tableCode("3", cents), try tableCode("3", cents, migrates: true))
+        for way in [ActorTakeover.Way.deploy, .worker] {
+            #expect(refusal(of: plain, by: way, rules).contains("the removed table 'bids'"))
+            #expect(refusal(of: migrating, by: way, rules).isEmpty)
+        }
     }
 
     @Test("older code may use the states of a version that adds a field, but not of one that renames it")

@@ -54,12 +54,17 @@ package struct ActorTakeover {
             }
         }
         if values.migrates == false { try self.checkWithoutMigration(values.table, of: next, by: way) }
-        guard let change = values.change else { return }
         let place = values.table.map { " of the table '\($0)'" } ?? ""
         let fix = values.table == nil ? Self.migrationHint : "give the actor a new version, and the table a migrate"
         // Code that only lacks fields may be the code from before they were added, and it keeps their keys.
         let mayBeEarlier =
             way == .rollback || way == .worker && (next.version == nil || next.version == self.current.version)
+        if let table = values.table, !mayBeEarlier, self.lacksSchema(ofTable: table) {
+            throw self.refusal(
+                "declares the removed table '\(table)' again, whose schema was too large to keep for a comparison",
+                hint: fix + ", or give the table a new name")
+        }
+        guard let change = values.change else { return }
         if let field = change.dropped, !mayBeEarlier || change.added != nil {
             throw self.refusal("does not read the stored field '\(field.prefix(200))'\(place)", hint: fix)
         }
@@ -88,6 +93,11 @@ package struct ActorTakeover {
         throw self.refusal(
             "has no migrate, and idle actors may still have the field '\(removal.field)'",
             hint: "keep the migrate of version \(removal.version) for the states from before it")
+    }
+
+    private func lacksSchema(ofTable name: String) -> Bool {
+        self.current.tables?.contains { $0.name == name } != true
+            && self.versions.tables?.first { $0.name == name }?.hasLostSchema == true
     }
 
     /// A worker of a known version may be returning after a restart, so it is not refused for this.

@@ -40,7 +40,7 @@ public struct WorkerActorSpec: Codable, Sendable {
     /// Adds the tables of the stored contract that this one lacks.
     ///
     /// Their rows stay stored, so code that declares such a table again is compared with its last schema. A table is
-    /// left out if the spec would become too large to store, since no change of the code could then make it fit.
+    /// only marked if the spec would become too large to store, since no change of the code could then make it fit.
     package mutating func keepRemovedTables(of stored: ActorContract?) {
         guard self.contract?.methods != nil else { return }
         for table in stored?.tables ?? [] {
@@ -48,7 +48,11 @@ public struct WorkerActorSpec: Codable, Sendable {
             if tables.contains(where: { $0.name == table.name }) { continue }
             var next = self
             next.contract?.tables = tables + [table]
-            if JSON.encode(next).count <= ActorDefinition.specBytesMax { self = next }
+            if JSON.encode(next).count <= ActorDefinition.specBytesMax {
+                self = next
+            } else {
+                self.versions?.noteLostSchema(ofTable: table.name)
+            }
         }
     }
 
@@ -136,6 +140,11 @@ public struct ActorVersions: Codable, Hashable, Sendable {
         if let index = self.tables?.firstIndex(where: { $0.name == values.table && $0.migration == nil }) {
             self.tables?[index].migration = KnownTable.Migration(version: version, dropped: dropped)
         }
+    }
+
+    fileprivate mutating func noteLostSchema(ofTable name: String) {
+        guard let index = self.tables?.firstIndex(where: { $0.name == name }) else { return }
+        self.tables?[index].hasLostSchema = true
     }
 
     /// The given version that gets the activations. Nil if none is attached.

@@ -43,8 +43,13 @@ struct KnownTable: Codable, Hashable, Sendable {
     var key: TableKey
     /// The first one in a version after the one that added the table.
     var migration: Migration?
+    /// Whether the table was once removed when the spec had no room for its schema.
+    var hasLostSchema: Bool?
 
-    private enum CodingKeys: String, CodingKey { case name, key, migration }
+    private enum CodingKeys: String, CodingKey {
+        case name, key, migration
+        case hasLostSchema = "lost_schema"
+    }
 }
 
 extension ActorContract {
