@@ -3,7 +3,7 @@ import Testing
 
 @Suite("Tasks that outlive their step", .timeLimit(.minutes(3)))
 struct LeftoverTaskTests {
-    @Test("a task takes no further step once its step has returned or is canceled", arguments: [false, true])
+    @Test("a further step of a task whose step has returned or is canceled fails the run", arguments: [false, true])
     func refusal(isCanceled: Bool) async throws {
         let seen = Shared<[String]>([])
         let hasEnded = Shared(false)
@@ -39,7 +39,7 @@ struct LeftoverTaskTests {
             return 0
         }
         let outcome = try await AgreeingNode().execute(agent)
-        #expect(outcome.code == nil)
+        #expect(outcome.code == "not_permitted")
         #expect(seen.value == ["debit", "not_permitted"])
     }
 }

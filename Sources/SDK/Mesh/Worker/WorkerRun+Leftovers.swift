@@ -16,7 +16,7 @@ extension WorkerRun {
         }
     }
 
-    /// Refuses the request of a task that has outlived its step. The run gets a warning, since nothing may await that task.
+    /// Refuses the request of a task that has outlived its step. The run fails too, since nothing may await that task.
     func checkOuterStep(of frame: WorkerFrame, key: String) throws {
         guard let outer = StateChanges.step, outer.output === self, !self.start.ephemeral else { return }
         switch frame {
@@ -29,7 +29,9 @@ extension WorkerRun {
         // The cancel of the step may have reached this task just now.
         try Task.checkCancellation()
         let message = "a task outlived the step \(outer.key), so it can take no more steps"
-        try? self.send(.warn(key: outer.key, message: message))
-        throw AgentError(.notPermitted, message, hint: "take the step \(key) outside the closure, and await it there")
+        let hint = "take the step \(key) outside the closure, and await it there"
+        let refusal = AgentError(.notPermitted, message, hint: hint)
+        self.state.withLock { $0.failure = $0.failure ?? refusal }
+        throw refusal
     }
 }

@@ -12,7 +12,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         var inputs: [String: ExactJSON] = [:]
         /// Nothing more may be sent about its steps, not even that they were canceled.
         var isStopped = false
-        /// A chunk was lost, so the run must not complete.
+        /// A chunk was lost or a late step was refused, so the run must not complete.
         var failure: AgentError?
         /// Gives each request that is no step a key of its own.
         var requests = 0
