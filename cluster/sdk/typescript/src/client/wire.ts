@@ -47,15 +47,17 @@ const browsers: Platform = {
 
 const IS_BROWSER = globalThis.navigator?.userAgent?.startsWith("Mozilla") === true && "WebSocket" in globalThis;
 const ORIGINAL_FETCH = globalThis.fetch;
-const DISPATCHER = Symbol.for("undici.globalDispatcher.1");
+/** Where `fetch` keeps its dispatcher. Node 26 uses the second key, and has a wrapper of that dispatcher under the first. */
+const DISPATCHERS = [1, 2].map((version) => Symbol.for(`undici.globalDispatcher.${version}`));
+const DEFAULT_DISPATCHERS = [undefined, "Agent", "Dispatcher1Wrapper"];
 // Edge runtimes imitate Node's modules, but cannot share a socket among their requests. In Deno and Bun, `fetch`
 // takes a proxy from the environment.
 const HAS_SOCKETS = globalThis.navigator?.userAgent?.startsWith("Node") === true;
 
 /** Whether the program has replaced `fetch`, or has given it a proxy or a mock, which a socket would pass by. */
 function hasOwnFetch(): boolean {
-  const dispatcher = (globalThis as Record<symbol, object | undefined>)[DISPATCHER];
-  return globalThis.fetch !== ORIGINAL_FETCH || (dispatcher !== undefined && dispatcher.constructor.name !== "Agent");
+  const isDefault = (key: symbol) => DEFAULT_DISPATCHERS.includes(Reflect.get(globalThis, key)?.constructor.name);
+  return globalThis.fetch !== ORIGINAL_FETCH || !DISPATCHERS.every(isDefault);
 }
 
 /** Undefined if requests to this node need HTTP. */
