@@ -280,7 +280,6 @@ declare module "node:util" {
 
 declare module "node:timers" {
   interface Timer {
-    refresh(): void;
     unref(): this;
   }
   export function setTimeout(action: () => void, ms: number): Timer;

@@ -2,6 +2,7 @@
 
 import { sdkError } from "../errors.ts";
 import type { NodeAddress } from "../nodes.ts";
+import { afterSilence, untilSilence } from "../silence.ts";
 import { attempt } from "../values.ts";
 import { framesIn } from "./frames.ts";
 
@@ -23,7 +24,7 @@ export class BrowserWire {
   readonly #closing = Promise.withResolvers<void>();
   #isAuthorized = false;
   #isClosed = false;
-  #timer: ReturnType<typeof setTimeout> | undefined;
+  #renewal: ReturnType<typeof setTimeout> | undefined;
 
   /**
    * Rejects like `Socket.open`. HTTP then reports why a token is refused, or gets past a proxy. But a page has few HTTP
@@ -49,7 +50,7 @@ export class BrowserWire {
     this.#socket.onopen = () => this.send(JSON.stringify({ token }));
     this.#socket.onmessage = ({ data }) => this.#receive(data);
     this.#socket.onclose = () => this.close();
-    this.#timer = setTimeout(() => this.close(), HANDSHAKE_MS);
+    this.#verdict.promise.then(afterSilence(HANDSHAKE_MS, () => this.close()));
   }
 
   send(text: string): void {
@@ -59,7 +60,7 @@ export class BrowserWire {
   /** It does not wait for the node, since a dead network would not answer. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    clearTimeout(this.#timer);
+    clearTimeout(this.#renewal);
     this.#socket.close();
     this.#verdict.resolve(undefined);
     this.#closing.resolve();
@@ -86,7 +87,7 @@ export class BrowserWire {
 
   /** If that never succeeds, the node closes the connection, and the next one asks for a token. */
   #renewBefore(expiry: number): void {
-    clearTimeout(this.#timer);
+    clearTimeout(this.#renewal);
     const [renew, leftMs] = [this.#renew, expiry - Date.now()];
     if (!renew || this.#isClosed || leftMs === Infinity) return;
     const send = () =>
@@ -94,13 +95,13 @@ export class BrowserWire {
         (token) => this.send(JSON.stringify({ token })),
         () => this.#renewBefore(expiry),
       );
-    this.#timer = setTimeout(send, Math.min(Math.max(leftMs * RENEWAL_SHARE, RENEWAL_MS_MIN), RENEWAL_MS_MAX));
+    this.#renewal = setTimeout(send, Math.min(Math.max(leftMs * RENEWAL_SHARE, RENEWAL_MS_MIN), RENEWAL_MS_MAX));
   }
 }
 
 /** A proxy answers with a status from 500 on for a node that is down. */
 async function answers({ url }: NodeAddress): Promise<boolean> {
-  const response = fetch(`${url}/healthz`, { cache: "no-store", signal: AbortSignal.timeout(HEALTH_MS) });
+  const response = untilSilence(HEALTH_MS, (signal) => fetch(`${url}/healthz`, { cache: "no-store", signal }));
   return await response.then(
     ({ status }) => status < 500,
     () => false,

@@ -1,4 +1,5 @@
 import { type MeshError, sdkError } from "../errors.ts";
+import { afterSilence } from "../silence.ts";
 
 export interface WaitOptions {
   /** Stops the waiting, and rejects with the signal's reason. The run goes on; `cancel` ends it. */
@@ -49,14 +50,19 @@ export class Deadline {
     });
   }
 
-  /** Calls `action` after `ms`, at the deadline or on an abort, whichever is first. Returns a function that disarms it. */
+  /**
+   * Calls `action` after `ms`, at the deadline or on an abort, whichever is first. Returns a function that disarms it.
+   * A blocked event loop counts against the deadline, but not against `ms`.
+   */
   arm(ms: number, action: () => void): () => void {
     // A timer may fire up to a millisecond early.
-    const timer = setTimeout(action, Math.min(ms, Math.max(this.#end - performance.now(), 0) + 2, TIMER_MS_MAX));
+    const timer = setTimeout(action, Math.min(Math.max(this.leftMs, 0) + 2, TIMER_MS_MAX));
+    const disarm = ms < this.leftMs ? afterSilence(ms, action) : undefined;
     this.#signal?.addEventListener("abort", action);
     if (this.#signal?.aborted) action();
     return () => {
       clearTimeout(timer);
+      disarm?.();
       this.#signal?.removeEventListener("abort", action);
     };
   }

@@ -4,6 +4,7 @@ import { isFromEndedTurn } from "../actors/activation.ts";
 import { LATE_WRITE_FIX } from "../actors/seal.ts";
 import { MeshError } from "../errors.ts";
 import { NO_NODE_HINT } from "../nodes.ts";
+import { afterSilence } from "../silence.ts";
 import { Connection } from "./connection.ts";
 import { defaultLog } from "./log.ts";
 import { handledLate } from "./pending.ts";
@@ -112,11 +113,11 @@ export async function check(agents: Iterable<Served>, options: WorkerOptions = {
     const connection = new Connection(socket, node.url, service);
     const runs: CheckedRun[] = [];
     const done = Promise.withResolvers<undefined>();
-    const giveUp = () => setTimeout(() => connection.leave("has sent nothing for two minutes"), CHECK_SILENCE_MS);
-    let timer = giveUp();
+    const arm = () => afterSilence(CHECK_SILENCE_MS, () => connection.leave("has sent nothing for two minutes"));
+    let disarm = arm();
     connection.onFrame = ({ type, ...run }) => {
-      clearTimeout(timer);
-      timer = giveUp();
+      disarm();
+      disarm = arm();
       if (type === "checked") runs.push(run as unknown as CheckedRun);
       if (type === "check_done") done.resolve(undefined);
     };
@@ -125,7 +126,7 @@ export async function check(agents: Iterable<Served>, options: WorkerOptions = {
       if (error) throw error;
       return runs;
     } finally {
-      clearTimeout(timer);
+      disarm();
       await connection.leave("was left");
     }
   }

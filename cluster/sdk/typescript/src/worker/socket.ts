@@ -2,6 +2,7 @@
 
 import { MeshError } from "../errors.ts";
 import { connectionHint, type NodeAddress } from "../nodes.ts";
+import { afterSilence } from "../silence.ts";
 
 const [TEXT, CLOSE, PING, PONG] = [1, 8, 9, 10];
 const MESSAGE_BYTES_MAX = 64 << 20;
@@ -25,6 +26,13 @@ function connect({ url, ca }: NodeAddress, target: URL): Stream {
   if (target.protocol === "http:") return net.connect({ host, port: Number(target.port || 80) });
   const tls = process.getBuiltinModule("node:tls");
   return tls.connect({ host, port: Number(target.port || 443), ca, servername: net.isIP(host) ? undefined : host });
+}
+
+/** A program's tests may replace the global timers. */
+function realTimers(isBackground: boolean) {
+  const { setTimeout, clearTimeout } = process.getBuiltinModule("node:timers");
+  const inBackground = (action: () => void, ms: number) => setTimeout(action, ms).unref();
+  return { setTimeout: isBackground ? inBackground : setTimeout, clearTimeout };
 }
 
 export class Socket {
@@ -76,16 +84,12 @@ export class Socket {
     stream.on("data", readHead).on("close", () => fail("has closed the connection"));
     stream.on("error", ({ message, code }) => fail(`is unreachable: ${message || code}`, connectionHint(message)));
     stream.write(`${lines.join("\r\n")}\r\n\r\n`);
-    const timers = process.getBuiltinModule("node:timers");
-    // Ticks do not pile up, so the time in which the program has blocked the event loop is not the node's silence.
-    let seconds = 0;
-    const timer = timers.setTimeout(() => {
-      if (++seconds * 1000 < HANDSHAKE_MS) return void timer.refresh();
+    const giveUp = () => {
       details.is_silent = true;
       fail(`has not answered within ${HANDSHAKE_MS / 1000} s`);
-    }, 1000);
-    if (isBackground) for (const each of [stream, timer]) each.unref();
-    return promise.finally(() => timers.clearTimeout(timer));
+    };
+    if (isBackground) stream.unref();
+    return promise.finally(afterSilence(HANDSHAKE_MS, giveUp, realTimers(isBackground)));
   }
 
   private constructor(stream: Stream, rest: Buffer) {

@@ -7,6 +7,7 @@ import type { AnyActor } from "../actors/types.ts";
 import { fetchFrom } from "../client/fetch.ts";
 import { MeshError } from "../errors.ts";
 import { findNodes, NO_NODE_HINT, type NodeAddress, type NodeOptions } from "../nodes.ts";
+import { untilSilence } from "../silence.ts";
 import type { Agent } from "./agent.ts";
 import { Connection, type Service, type Tap } from "./connection.ts";
 import type { Definition } from "./definition.ts";
@@ -19,6 +20,7 @@ import { sourceDigest } from "./source.ts";
 
 const WELCOME_SECONDS = 30;
 const SILENCE_SECONDS = 12;
+const PROBE_MS = 2000;
 const UNREADY_DRAIN_MS = 30_000;
 const CONNECTED = "/readyz?connected=true";
 
@@ -44,8 +46,12 @@ export function addressesOf(options: WorkerOptions): NodeAddress[] {
 
 /** The status of one health check, or undefined if the node gives no response. */
 async function probe(node: NodeAddress, path: string): Promise<number | undefined> {
-  const answer = fetchFrom(node, path, { signal: AbortSignal.timeout(2000) });
-  return await answer.then((response) => response.text().then(() => response.status)).catch(() => undefined);
+  const ask = async (signal: AbortSignal) => {
+    const response = await fetchFrom(node, path, { signal });
+    await response.text();
+    return response.status;
+  };
+  return await untilSilence(PROBE_MS, ask).catch(() => undefined);
 }
 
 export function serviceOf(agents: Iterable<Served>, options: WorkerOptions): Service {
