@@ -4,13 +4,14 @@ import asyncio
 import contextlib
 import json
 import random
-from collections.abc import AsyncIterator
-from typing import Any
+from collections.abc import AsyncIterator, Awaitable
+from typing import Any, TypeVar
 
 import aiohttp
 from aiohttp import web
 
 Frame = dict[str, Any]
+T = TypeVar("T")
 
 
 class Link:
@@ -36,6 +37,7 @@ class FrameProxy:
         self.batches: list[int] = []
         """How many frames each message of a client had."""
         self.keys: list[str] = []
+        self._http_requests: asyncio.Queue[str] = asyncio.Queue()
 
     async def passes_request(self, link: Link, frame: Frame) -> bool:
         return True
@@ -56,8 +58,24 @@ class FrameProxy:
             finally:
                 await runner.cleanup()
 
+    async def forbidding_http(self, work: Awaitable[T]) -> T:
+        """Awaits `work`, but cancels it and fails as soon as a client sends a request over HTTP."""
+        task, request = asyncio.ensure_future(work), asyncio.ensure_future(self._http_requests.get())
+        try:
+            await asyncio.wait([task, request], return_when=asyncio.FIRST_COMPLETED)
+            assert not request.done(), (
+                f"the client has fallen back to HTTP for {request.result()}, after {len(self.links)} WebSockets"
+            )
+            return task.result()
+        finally:
+            task.cancel()
+            request.cancel()
+            await asyncio.gather(task, request, return_exceptions=True)
+
     async def _serve(self, request: web.BaseRequest) -> web.StreamResponse:
-        assert request.path == "/v1/connect", f"the client has sent {request.path} over HTTP"
+        if request.path != "/v1/connect":
+            self._http_requests.put_nowait(f"{request.method} {request.path}")
+            return web.Response(status=500, text="this proxy takes only WebSockets")
         async with self.session.ws_connect(
             self.nodes[self.urls.index(f"http://{request.host}")] + request.path
         ) as node:

@@ -123,7 +123,7 @@ class Connections(AccessCase):
     def run_with(self, proxy, work):
         async def main():
             async with proxy.serving():
-                return await asyncio.wait_for(work(), 2 * PATIENCE)
+                return await asyncio.wait_for(proxy.forbidding_http(work()), 2 * PATIENCE)
 
         return asyncio.run(main())
 
