@@ -420,6 +420,7 @@ export class Context {
       async () => {
         await execution.unawaited.settle();
         await execution.unawaited.checkChains(1);
+        if (execution.lateCalls.checked) await execution.lateCalls.checked;
         await parse(execution.definition.input, copy, what, "invalid_input");
         if (execution.undo) execution.undo.checkReached();
         else execution.finish({ continue: { input: copy } });
@@ -479,7 +480,10 @@ export class Context {
         (value) => scope.changes.watch(value, `the result of ${what}`),
         () => {},
       );
-    return scope.unawaited.track(result, what, kind, signal);
+    const pending = scope.unawaited.track(result, what, kind, signal);
+    // An abort means to drop the work.
+    if (scope.step?.isComplete && !signal?.aborted) this.#execution.lateCalls.note(scope, what, pending);
+    return pending;
   }
 
   #message(call: Call, options: ActorCallOptions & { delayMs?: number }, waits: boolean): Promise<unknown> {

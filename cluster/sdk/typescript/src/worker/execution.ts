@@ -12,6 +12,7 @@ import { clipped, type Fields, type Frame, type Link, type Outcome, type RunFram
 import { clock, Grant, type Permit } from "./grant.ts";
 import type { Host, StepTry } from "./host.ts";
 import { Journal, UNDO } from "./journal.ts";
+import { LateCalls } from "./late-calls.ts";
 import { Notes } from "./notes.ts";
 import { OnceGuard } from "./once.ts";
 import { memoOf } from "./parsed.ts";
@@ -55,6 +56,7 @@ export class Execution implements Host<Scope> {
   readonly undo: Undo | undefined;
   readonly onceGuard: OnceGuard<Scope> = new OnceGuard(this);
   readonly unawaited = new Unawaited((message) => this.warn(message));
+  readonly lateCalls: LateCalls = new LateCalls(this);
   readonly unsent = new UnsentCalls();
   readonly clientCalls: ClientCalls;
   /** The usage that belongs to no step. */
@@ -151,6 +153,7 @@ export class Execution implements Host<Scope> {
     if (this.unawaited.size > 0) await this.unawaited.settle();
     root.checkEnd();
     await this.unawaited.checkChains();
+    if (this.lateCalls.checked) await this.lateCalls.checked;
     if (definition.contract.streaming) return;
     if ((result as AsyncIterable<unknown> | undefined)?.[Symbol.asyncIterator]) {
       throw new MeshError("invalid_output", `${what("the output")} is a stream; write the agent as \`async *run\``);

@@ -41,6 +41,7 @@ export interface StepTry<S> {
   readonly hasTimeout: boolean;
   readonly isWaiting: boolean;
   readonly isOver: boolean;
+  readonly isComplete: boolean;
   usage: Usage | undefined;
   hasChunks: boolean;
   readonly keys: DerivedKeys | undefined;
@@ -60,6 +61,11 @@ export interface Host<S> {
   readonly undo: { expect(key: string, plan: object): void; checkReached(): void } | undefined;
   readonly onceGuard: { note(request: ScopeRequest<S>): void };
   readonly unawaited: Unawaited;
+  readonly lateCalls: {
+    readonly checked: Promise<void> | undefined;
+    note(scope: S, what: string, call: Promise<unknown>): void;
+    noteUnhandled(scope: S): boolean;
+  };
   readonly signal: AbortSignal;
   readonly isOver: boolean;
   usage: Usage | undefined;

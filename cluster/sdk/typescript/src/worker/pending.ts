@@ -108,6 +108,11 @@ export class Unawaited {
     return this.#surplus > 0 && this.#losers.size === 0;
   }
 
+  /** Whether a branch that has lost, and that may make further calls, is unfinished. */
+  get hasLosers(): boolean {
+    return this.#losers.size > 0;
+  }
+
   /** The open calls beyond one for each branch. */
   get #surplus(): number {
     return this.#open.size - Math.max(0, this.#branches.size - this.#joins);
@@ -128,6 +133,11 @@ export class Unawaited {
     if (signal)
       work.catch(() => signal.aborted && this.#abortReasons.add(signal.reason) && this.#calls.delete(pending));
     return pending;
+  }
+
+  /** Whether nothing has waited for this call yet. */
+  has(call: Promise<unknown>): boolean {
+    return this.#calls.has(call);
   }
 
   /** The function may end before this call does. */

@@ -72,6 +72,7 @@ export async function serve(agents: Iterable<Served>, options: WorkerOptions = {
     if (isUnwound(error)) return;
     if (isFromEndedTurn(error)) return logLateWrite(error);
     const from = place.getStore();
+    if (from?.scope.execution.lateCalls.noteUnhandled(from.scope)) return;
     const run = from?.scope.execution.frame.run;
     // In a step that takes no steps, it is a matter of the step's own I/O.
     if (from && (from.call > 0 || !from.scope.step)) from.scope.unawaited.noteRejection(promise, error);

@@ -194,6 +194,8 @@ export class ActiveStep implements StepTry<Scope> {
   /** They last until its function succeeds. After an abort or an error its tasks send what the next try sends too. */
   keys: DerivedKeys | undefined;
   isOver = false;
+  /** Its function has returned the step's result, and has left no branch of a combinator unfinished. */
+  isComplete = false;
   readonly #attempt: number;
   readonly #asCaller: <T>(action: () => T) => T;
   #scope: Scope | undefined;
@@ -272,6 +274,7 @@ export class ActiveStep implements StepTry<Scope> {
         what,
         "invalid_output",
       );
+      this.isComplete = !this.isOver && !this.unawaited.hasLosers;
       this.#end({ value }, permit);
       this.keys = undefined;
     } catch (error) {

@@ -45,8 +45,8 @@ export class Unwinding {
 /** Whether an unhandled rejection comes from an unwinding. */
 export const isUnwound = (error: unknown): boolean => reasons.has(error as object);
 
-/** An unwinding also rejects branches that nothing awaits any more, and Node would end the process for those. */
-function guardProcess(): void {
+/** An unwinding or an ended step also rejects branches that nothing awaits, and Node would end the process for those. */
+export function guardProcess(): void {
   if (guard === undefined) process.on("unhandledRejection", tolerate);
   clearTimeout(guard);
   guard = setTimeout(() => {
@@ -57,6 +57,7 @@ function guardProcess(): void {
 }
 
 function tolerate(error: unknown): void {
-  const isOurs = isUnwound(error) || place.getStore()?.scope.execution.isOver;
+  const scope = place.getStore()?.scope;
+  const isOurs = isUnwound(error) || scope?.execution.isOver || scope?.execution.lateCalls.noteUnhandled(scope);
   if (!isOurs && process.listenerCount("unhandledRejection") === 1) throw error;
 }
