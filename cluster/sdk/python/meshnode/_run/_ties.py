@@ -10,7 +10,7 @@ from typing import Any
 
 class Tie(enum.Enum):
     AWAITED = enum.auto()
-    """A task, a `gather` or a task group awaits it, and passes a cancel on."""
+    """A task, a `gather`, a `wait_for` or a task group awaits it, and passes a cancel on."""
     LOOSE = enum.auto()
     """It goes on unless the program cancels it, as under `asyncio.wait`."""
     SHIELDED = enum.auto()
@@ -53,4 +53,6 @@ def _tie_through(callback: Any) -> Tie:
         return Tie.SHIELDED
     if owner == "gather" and waiter is not None:
         return tie_of(waiter)
-    return Tie.AWAITED if owner == "TaskGroup" or isinstance(waiter, asyncio.Task) else Tie.LOOSE
+    # Before Python 3.12, `wait_for` waits with a partial of this function.
+    is_limited = _owner_of(getattr(callback, "func", None)) == "_release_waiter"
+    return Tie.AWAITED if owner == "TaskGroup" or is_limited or isinstance(waiter, asyncio.Task) else Tie.LOOSE
