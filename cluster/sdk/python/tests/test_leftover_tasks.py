@@ -4,10 +4,12 @@
 
 import asyncio
 import contextlib
+import contextvars
+import sys
 
 import pytest
 
-from meshnode import Context, Mesh, StepTimeout
+from meshnode import Context, Mesh, Retry, StepTimeout
 from meshnode.testing import Boundary, FakeNode
 
 pytestmark = pytest.mark.fake_only("it crashes runs")
@@ -356,3 +358,167 @@ async def test_a_marked_task_that_a_replay_has_finished_is_not_lost():
     async with FakeNode(mesh, crash_at=Boundary("job", "outer#0", "unrecorded")):
         run = await (await mesh.start(job)).wait(timeout=30)
     assert (run.error, run.attempts) == (None, 2)
+
+
+async def in_background(work):
+    task = asyncio.create_task(work)
+    await asyncio.Future()
+    await task
+
+
+async def awaited_later(work, wait=lambda task: task):
+    task = asyncio.create_task(work)
+    await asyncio.sleep(0)
+    await wait(task)
+
+
+async def in_group(work):
+    async with asyncio.TaskGroup() as group:
+        group.create_task(work)
+
+
+async def canceled_later(work):
+    task = asyncio.create_task(work)
+    await asyncio.sleep(0)
+    task.cancel()
+    await asyncio.Future()
+
+
+async def finished(work):
+    await asyncio.wait([asyncio.create_task(work)])
+    await asyncio.Future()
+
+
+async def by_failure(ctx, outer, is_due):
+    with contextlib.suppress(ValueError):
+        await ctx.step("outer", outer)
+
+
+async def by_watchdog(ctx, outer, is_due):
+    step = asyncio.create_task(ctx.step("outer", outer))
+    await is_due.wait()
+    step.cancel()
+    await asyncio.wait([step])
+
+
+def crash_at_rest(ctx, turns=20):
+    action = (crash_at_rest, ctx, turns - 1) if turns else (ctx._execution.stop,)
+    asyncio.get_running_loop().call_soon(*action, context=contextvars.Context())
+
+
+async def ending_early(start, interrupt, *, early_ends=1, is_open=True):
+    """The worker crashes after the debit. The step's function then ends so many times before it creates the task."""
+    effects, ends = [], iter(range(early_ends))
+
+    @(mesh := Mesh()).agent
+    async def job(ctx: Context) -> None:
+        is_due = asyncio.Event()
+
+        async def transfer():
+            try:
+                await ctx.step("debit", effects.append, "debit")
+            finally:
+                if ctx.attempt == 1:
+                    crash_at_rest(ctx)
+            if ctx.attempt > 1:
+                await ctx.step("credit", effects.append, "credit")
+            elif is_open:
+                await asyncio.Future()
+
+        async def outer():
+            if ctx.attempt > 1 and next(ends, None) is not None:
+                if interrupt not in (by_step_timeout, by_watchdog):
+                    raise ValueError
+                is_due.set()
+                expire_limits()
+                await asyncio.Future()
+            await start(transfer())
+
+        await interrupt(ctx, outer, is_due)
+
+    async with FakeNode(mesh, skip_sleeps=False):
+        return await (await mesh.start(job)).wait(timeout=30), effects
+
+
+LOOSE = {
+    "background": in_background,
+    "wait": SHAPES["wait"],
+    "later shield": lambda work: awaited_later(work, asyncio.shield),
+}
+
+
+@pytest.mark.parametrize("interrupt", [by_failure, by_step_timeout, by_watchdog])
+@pytest.mark.parametrize("shape", LOOSE)
+async def test_a_step_that_ends_before_it_creates_its_loose_task_again_stalls(shape, interrupt):
+    run, effects = await ending_early(LOOSE[shape], interrupt)
+    assert effects == ["debit"]
+    assert "a task outlived step outer#0 and" in run.error["message"]
+
+
+TIED = {
+    "await": asyncio.create_task,
+    "gather": asyncio.gather,
+    "wait_for": lambda work: asyncio.wait_for(work, 60),
+    "wait_for of a task": lambda work: asyncio.wait_for(asyncio.create_task(work), 60),
+    "wait_for of gather": lambda work: asyncio.wait_for(asyncio.gather(work), 60),
+    **({"task group": in_group} if sys.version_info >= (3, 11) else {}),
+}
+RELEASED = {
+    "later await": awaited_later,
+    "later gather": lambda work: awaited_later(work, asyncio.gather),
+    "canceled": canceled_later,
+    "finished": finished,
+}
+
+
+@pytest.mark.parametrize("shape", TIED | RELEASED)
+async def test_a_step_may_end_before_it_creates_a_task_that_would_not_have_survived(shape):
+    run, _ = await ending_early((TIED | RELEASED)[shape], by_failure, is_open=shape != "finished")
+    assert (run.error, run.attempts) == (None, 2)
+
+
+@pytest.mark.parametrize("shape", [*TIED, "wait"])
+async def test_only_a_loose_task_costs_notes(shape):
+    @(mesh := Mesh()).agent
+    async def job(ctx: Context) -> None:
+        async def transfer():
+            await ctx.step("debit", int)
+            await ctx.step("credit", int)
+
+        async def outer():
+            await (TIED | SHAPES)[shape](transfer())
+
+        await ctx.step("outer", outer)
+
+    async with FakeNode(mesh) as node:
+        await mesh.call(job)
+    kinds = [{event["kind"] for event in frame["events"]} for _, frame in node.frames if frame["type"] == "note"]
+    assert sum(each != {"format"} for each in kinds) == (2 if shape == "wait" else 0)
+
+
+@pytest.mark.parametrize("early_ends", [1, 2, 3])
+async def test_a_later_try_may_create_the_loose_task_again(early_ends):
+    async def with_retries(ctx, outer, _):
+        await by_failure(ctx.with_options(retry=Retry(3, delay=0.001)), outer, None)
+
+    async def start(work):
+        await SHAPES["wait"](work)
+        raise ValueError
+
+    run, effects = await ending_early(start, with_retries, early_ends=early_ends)
+    if early_ends < 3:
+        assert (run.error, effects[-1]) == (None, "credit")
+    else:
+        assert "a task outlived step outer#0~3 and" in run.error["message"]
+
+
+async def test_a_cancel_between_two_tries_does_not_drop_a_loose_task():
+    async def in_the_pause(ctx, outer, _):
+        step = asyncio.create_task(ctx.with_options(retry=Retry(2, delay=60)).step("outer", outer))
+        while not ctx._execution.awaits_answer("outer#0~2~wait"):
+            await asyncio.sleep(0.01)
+        step.cancel()
+        await asyncio.wait([step])
+
+    run, _ = await ending_early(in_background, in_the_pause)
+    assert "a task outlived step outer#0 and" in run.error["message"]

@@ -150,6 +150,11 @@ class StepScope:
         return weakref.WeakKeyDictionary()
 
     @functools.cached_property
+    def created(self) -> weakref.WeakKeyDictionary[asyncio.Task[Any], str]:
+        """The program's tasks inside it, with their prefixes."""
+        return weakref.WeakKeyDictionary()
+
+    @functools.cached_property
     def shielded(self) -> weakref.WeakKeyDictionary[asyncio.Task[Any], str]:
         """The program's tasks inside it that began under a shield, with their prefixes."""
         return weakref.WeakKeyDictionary()

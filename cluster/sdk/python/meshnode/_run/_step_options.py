@@ -14,7 +14,7 @@ from .._values._durations import milliseconds
 from ._execution import Execution
 from ._options import Body, Options, Retry, RetryAfter, pause_after
 from ._scope import Scope
-from ._steps import run_step
+from ._steps import report_lost_task, run_step
 
 # How long a function may clean up after its timeout. After that it runs on, and its result is dropped.
 _CLEANUP_SECONDS = 5
@@ -57,7 +57,12 @@ async def run_tries(
             pause = milliseconds(pause_after(error, next(pauses)))
         number += 1
         current, fields = f"{key}~{number}", {**fields, "of": key}
-        if (slept := await execution.request("sleep", f"{current}~wait", {"ms": pause})).get("error"):
+        try:
+            slept = await execution.request("sleep", f"{current}~wait", {"ms": pause})
+        except asyncio.CancelledError:
+            report_lost_task(execution, key, is_last_try=True)
+            raise
+        if slept.get("error"):
             raise from_wire(slept["error"])
 
 

@@ -173,13 +173,13 @@ async def run_step(
             if answer["type"] == "execute":
                 await execution.confirm_start(answer)
         except asyncio.CancelledError as cancel:
-            _report_lost_task(execution, key)
+            report_lost_task(execution, key, is_last_try=True)
             if (ended := await cancel_step(execution, key, changes, cancel, has_ended=False)) is not None:
                 with contextlib.suppress(Exception):
                     await replay(ended)
             raise
         if answer["type"] == "result":
-            if _report_lost_task(execution, key):
+            if report_lost_task(execution, key):
                 await execution.suspend()
             return await replay(answer)
         step = ActiveStep(key, answer["idempotency_key"], answer.get("traceparent"), unanswered=unanswered)
@@ -197,12 +197,13 @@ async def run_step(
             await changes.settle()
             recorded, value = _results.record(result, adapter, what, keep_types)
         except asyncio.CancelledError as cancel:
-            _report_lost_task(execution, key)
+            report_lost_task(execution, key, is_last_try=True)
             await cancel_step(execution, key, changes, cancel, has_ended=False)
             raise
         except Exception as error:
-            _report_lost_task(execution, key)
-            if step.has_chunks and is_retried is not None and is_retried(error):
+            is_last_try = is_retried is None or not is_retried(error)
+            report_lost_task(execution, key, is_last_try=is_last_try)
+            if step.has_chunks and not is_last_try:
                 execution.send("reset", key, {})
             await _record(execution, step, changes, step.failure_fields(error))
             execution.failed(key, error)
@@ -213,9 +214,13 @@ async def run_step(
         return value
 
 
-def _report_lost_task(execution: Execution, key: str) -> bool:
+def report_lost_task(execution: Execution, key: str, *, is_last_try: bool = False) -> bool:
     """Stalls the run if the step has an unfinished task that this execution does not continue."""
-    if execution.is_stopped or execution.leftovers is None or (loss := execution.leftovers.loss_in(key)) is None:
+    if execution.is_stopped or execution.leftovers is None:
+        return False
+    if is_last_try:
+        execution.leftovers.note_last_try(key)
+    if (loss := execution.leftovers.loss_in(key)) is None:
         return False
     execution.report_stall(key, loss)
     return True
@@ -226,7 +231,9 @@ def _follow_leftovers(execution: Execution, step: StepScope, *, has_returned: bo
 
     A task without steps counts only if it is shielded and the function has not returned. Others may be meant to stay.
     """
-    if (step.has_steps or not has_returned) and not execution.is_stopped and execution.leftovers is not None:
+    if execution.is_stopped or execution.leftovers is None:
+        return
+    if execution.leftovers.adopt_created(step) or step.has_steps or not has_returned:
         tasks = [*step.tasks.items(), *(() if has_returned else step.shielded.items())]
         wanted = {task: prefix for task, prefix in tasks if not cancel_count(task) and not is_abandoned(task)}
         execution.leftovers.note_end(step, wanted)

@@ -12,6 +12,7 @@ import itertools
 import sys
 import weakref
 import zlib
+from collections.abc import Callable
 from types import FrameType
 from typing import Any
 
@@ -74,6 +75,8 @@ class _Task(asyncio.Task[Any]):
     """Python 3.10 has no `cancelling`."""
     stale_cancels = 0
     """Those that `cancelling` keeps counting, although a TaskGroup has caught them."""
+    on_waiter: Callable[[], object] | None = None
+    """Called soon after something has begun to wait for it."""
 
     def __init__(self, coroutine: Any, place: str, **options: Any) -> None:
         self._hash, self._creation_number = zlib.crc32(place.encode()), next(_numbers)
@@ -81,6 +84,11 @@ class _Task(asyncio.Task[Any]):
 
     def __hash__(self) -> int:
         return self._hash
+
+    def add_done_callback(self, callback: Callable[[Any], object], /, **options: Any) -> None:
+        super().add_done_callback(callback, **options)
+        if self.on_waiter is not None:
+            self.get_loop().call_soon(self.on_waiter, context=contextvars.Context())
 
     def cancel(self, msg: Any = None) -> bool:
         self.cancels += 1
@@ -169,6 +177,7 @@ class _TaskFactory:
         if scope.step is not None and scope is not creator:
             scope.task = weakref.ref(task)
             if is_programs and timeouts.is_ordered:
+                scope.step.created[task] = scope.prefix
                 loop.call_soon(_note_shield, scope.step, task, scope.prefix, context=contextvars.Context())
         if is_own:
             creator.note_task(task)
