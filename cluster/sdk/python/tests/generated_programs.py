@@ -26,6 +26,8 @@ if sys.version_info >= (3, 11):
     WRAPPERS.append("timeout")
 UNREACHABLE = 10_000
 """The factor for a time limit that the clock never reaches."""
+LOOSE = 4
+"""The choice of a nested step that runs its block under `asyncio.wait`, and may fail before that after a crash."""
 
 
 def generate(seed, libraries=False, cancels=False):
@@ -65,6 +67,8 @@ class Trial:
         self.is_last_replay = False
         self.nested = []
         """The executions of nested steps."""
+        self.dropped = []
+        """The steps that have failed before they created an unfinished task again. The run must stall."""
 
     def expects(self, stall):
         """Whether the text names a step that a task has outlived without finishing."""
@@ -82,6 +86,9 @@ class Execution:
         self.is_nested = name != "handler"
         self.unfinished, self.ended_step = set(), None
         """Its tasks, and the key of its step if that has ended. Both stay as they are at a crash."""
+        self.name, self.key = name, current_step.get().key if self.is_nested else None
+        self.waited, self.begun = set(), set()
+        """The unfinished tasks of `asyncio.wait`, and those that have finished a step of their own."""
 
     def note_task(self):
         def discard():
@@ -93,6 +100,10 @@ class Execution:
             self.unfinished.add(task)
             # The SDK learns of the end in a callback too, which may come after this one.
             task.add_done_callback(lambda _: task.get_loop().call_soon(discard), context=contextvars.Context())
+
+    def note_waited_end(self, task):
+        if not self.ctx._execution.is_stopped:
+            self.waited.discard(task)
 
     def see(self, number, *what):
         trial, index = self.trial, len(self.seen)
@@ -139,6 +150,7 @@ class Execution:
         steps = self.ctx.with_options(undo=undo) if undo else self.ctx
         value = await steps.step(name, body, repr(self.seen), **options)
         trial.recorded.add(number)
+        self.begun.add(asyncio.current_task())
         return value
 
     async def work(self):
@@ -266,7 +278,9 @@ class Execution:
         return repr(await asyncio.gather(*map(self.block, blocks), return_exceptions=choice < 2))
 
     async def do_wait(self, number, choice, *blocks):
-        pending = self.tasks(blocks)
+        self.waited.update(pending := self.tasks(blocks))
+        for task in pending if self.is_nested else ():
+            task.add_done_callback(self.note_waited_end, context=contextvars.Context())
         when = (asyncio.FIRST_COMPLETED, asyncio.FIRST_EXCEPTION, asyncio.ALL_COMPLETED)[choice % 3]
         while pending:
             done, pending = await asyncio.wait(pending, return_when=when)
@@ -356,17 +370,32 @@ class Execution:
         async with contextlib.nullcontext() if is_nested else self.lock:
             return await self.block(block)
 
-    async def do_nested(self, number, _, block):
+    async def do_nested(self, number, choice, block):
         async def work():
+            earlier = [each for each in self.trial.nested if each.name == number]
             self.trial.nested.append(inner := Execution(self.trial, self.ctx, number))
             try:
-                return await inner.block(block)
+                if choice != LOOSE:
+                    return await inner.block(block)
+                if earlier and earlier[-1].begun and self.trial.chance.random() < 0.5:
+                    self.fail_early(earlier)
+                return await inner.do_wait(number, 0, [*block, ("step", f"{number}.last", 0, [])])
             finally:
                 inner.unfinished.discard(asyncio.current_task())
                 if not self.ctx._execution.is_stopped:
                     inner.ended_step = current_step.get().key
 
         return await self.step(number, work)
+
+    def fail_early(self, earlier):
+        """A step that a crash has interrupted fails before it has created its tasks again."""
+        key = current_step.get().key
+        for each in self.trial.nested:
+            if each.key and f"{each.key}/".startswith(f"{key}/"):
+                each.ended_step = key
+        if all(each.waited for each in earlier) and earlier[-1].waited & earlier[-1].begun:
+            self.trial.dropped.append(key)
+        raise ValueError(key)
 
 
 def mesh_of(trials, on_execution):

@@ -11,6 +11,7 @@ as they seem to on a busy machine, so a timeout that follows the clock in a repl
 machine such a timeout could expire in every replay too, so the last replay has limits that the clock never reaches.
 
 A run may stall only at a nested step that a task has outlived, and only if the trial has seen that task unfinished.
+It must stall if such a step fails after a crash, before it has created an unfinished task of `asyncio.wait` again.
 
 With `--libraries`, the programs also use anyio, and their executions move between the workers of `libraries.py`, while
 OpenTelemetry is switched on and off. With `--cancels`, they also take `once` steps and steps with an undo, and are
@@ -99,6 +100,9 @@ async def search(
         except MeshError as error:
             if not trial.expects(problem := f"{error} {(await run.get()).stalled or ''}"):
                 trial.problems.append(problem)
+        else:
+            if trial.dropped and not cancels:
+                trial.problems.append(f"the run has completed without a task of step {trial.dropped[0]}")
         canceler.cancel()
         problems.extend(f"{name}: {each}" for each in trial.problems[:1])
 
