@@ -293,6 +293,29 @@ async def test_a_set_of_tasks_has_one_order_under_every_factory(setup):
     assert orders[0] == orders[1]
 
 
+@pytest.mark.parametrize("setup", [each for each in SETUPS if "eager" not in each])
+async def test_a_set_of_tasks_from_another_module_has_one_order_inside_a_step(setup):
+    helpers = {"__name__": "helpers"}
+    exec("async def echo(number): return number", helpers)
+
+    def mesh():
+        async def outer():
+            return [await task for task in {asyncio.create_task(helpers["echo"](number)) for number in range(20)}]
+
+        @(served := Mesh()).agent
+        async def job(ctx: Context) -> list[int]:
+            return await ctx.step("outer", outer)
+
+        return served
+
+    orders = []
+    async with FakeNode(client := Mesh()) as node:
+        for each in ("serve", setup):
+            async with worker(mesh(), node.socket, each):
+                orders.append(await client.call("job"))
+    assert orders[0] == orders[1]
+
+
 @pytest.mark.parametrize("setup", ["sentry serve", "serve sentry"])
 async def test_sentry_still_isolates_the_tasks_of_a_run(setup):
     async def scope():

@@ -35,15 +35,15 @@ def install_task_factory(loop: asyncio.AbstractEventLoop) -> None:
     factory = loop.get_task_factory()
     if isinstance(factory, _TaskFactory) or (factory is not None and factory is _outer_factories.get(loop)):
         return
-    is_outer, is_plain = (False, True) if factory is None else contextvars.Context().run(_probe, loop)
+    is_outer, is_plain, is_eager = (False, True, False) if factory is None else contextvars.Context().run(_probe, loop)
     if is_outer:
         _outer_factories[loop] = factory
     else:
-        _patches.set_task_factory(loop, _TaskFactory(factory, is_plain))
+        _patches.set_task_factory(loop, _TaskFactory(factory, is_plain, is_eager))
 
 
-def _probe(loop: asyncio.AbstractEventLoop) -> tuple[bool, bool]:
-    """Whether the loop's factory calls ours, and whether it returns a plain task that it does not keep or change."""
+def _probe(loop: asyncio.AbstractEventLoop) -> tuple[bool, bool, bool]:
+    """Whether the loop's factory calls ours, returns a plain task that it does not keep or change, and is eager."""
 
     async def nothing() -> None:
         pass
@@ -57,7 +57,7 @@ def _probe(loop: asyncio.AbstractEventLoop) -> tuple[bool, bool]:
     states = [task.__getstate__()] if hasattr(task, "__getstate__") else gc.get_referents(task)
     has_attributes = any(type(each) is dict and each for each in states)
     is_changed = type(task) is not asyncio.Task or task._callbacks or has_attributes
-    return bool(reached), not (is_kept or is_changed)
+    return bool(reached), not (is_kept or is_changed), task.done()
 
 
 def _leaves_stale_cancel(task: asyncio.Task[Any], caller: FrameType) -> bool:
@@ -133,8 +133,8 @@ class _IdleLoop:
 
 
 class _TaskFactory:
-    def __init__(self, previous: Any, is_plain: bool) -> None:
-        self._previous, self._is_plain = previous, is_plain
+    def __init__(self, previous: Any, is_plain: bool, is_eager: bool) -> None:
+        self._previous, self._is_plain, self._is_eager = previous, is_plain, is_eager
 
     def __call__(self, loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any) -> Any:
         if (creator := current_scope.get()) is None:
@@ -161,8 +161,8 @@ class _TaskFactory:
             options["context"].run(current_scope.set, scope)
         token, is_own = current_scope.set(scope), scope.created_by == (scope.package, creator)
         is_programs = scope is not creator and scope.is_program_task
-        # A step may take its first inner step later. Another factory may be eager, and journals have its order.
-        needs_order = is_own or not scope.is_plain_step or (is_programs and self._previous is None)
+        # A step may take its first inner step later. Journals have the order of an eager factory.
+        needs_order = is_own or not scope.is_plain_step or (is_programs and self._is_plain and not self._is_eager)
         try:
             if timeouts.is_ordered and needs_order and (is_current or self._previous is None):
                 task = self._create_ordered(loop, coroutine, scope, options)
