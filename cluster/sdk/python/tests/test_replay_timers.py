@@ -11,6 +11,7 @@ import pytest
 from meshnode import Context, Mesh
 from meshnode._run import _parking, _watchdog
 from meshnode.testing import Boundary, FakeNode
+from meshnode.testing._attempts import FakeAttempt
 
 pytestmark = pytest.mark.fake_only("it crashes runs")
 
@@ -218,3 +219,36 @@ async def test_a_parked_run_remembers_its_timeout(mesh):
             await asyncio.sleep(0.01)
         await run.signal("go")
         assert await run.result() is False
+
+
+@pytest.mark.parametrize("limit", ["wait_for", "wait_for after a step", "the step's own"])
+async def test_a_step_that_a_stall_holds_up_does_not_time_out(limit, monkeypatch):
+    def diverge_later(attempt, reason):
+        """A real node first waits for the steps in progress."""
+        asyncio.get_running_loop().call_later(0.1, diverge, attempt, reason)
+
+    diverge, timeouts = FakeAttempt._diverge, []
+    monkeypatch.setattr(FakeAttempt, "_diverge", diverge_later)
+
+    @(mesh := Mesh()).agent
+    async def job(ctx: Context) -> None:
+        async def outer():
+            if limit == "wait_for after a step":
+                await ctx.step("inner", int)
+            if ctx.attempt > 1:
+                ctx._execution.report_stall("other#0", "another branch differs")
+            try:
+                await asyncio.wait_for(ctx.step("inner", int), seconds if "wait_for" in limit else None)
+            except asyncio.TimeoutError:
+                timeouts.append(ctx.attempt)
+                raise
+
+        seconds = 99 if ctx.attempt == 1 else 0.001
+        await ctx.with_options(timeout=None if "wait_for" in limit else seconds).step("outer", outer)
+
+    async with FakeNode(mesh, crash_at=Boundary("job", "outer#0/inner#0", "after")) as node:
+        run = await (await mesh.start(job)).wait()
+    assert "another branch differs" in run.error["message"]
+    sent = [(frame["type"], frame.get("key")) for sender, frame in node.frames if sender == "worker"]
+    assert (timeouts, ("end", "outer#0") in sent) == ([], False)
+    assert any(kind == "stall" and key.startswith("outer#0/") for kind, key in sent), "a real node would wait for ever"

@@ -142,6 +142,8 @@ class Execution(abc.ABC):
         self._once_guard: OnceGuard | None = None
         self._warnings: set[str] = set()
         self.is_stalled = False
+        self.stalled_steps: set[str] = set()
+        """The steps in progress that the stall holds up. They neither time out nor end."""
 
     @abc.abstractmethod
     def stop(self) -> None:
@@ -231,7 +233,8 @@ class Execution(abc.ABC):
     ) -> Frame:
         """Sends a frame, and waits for the node's answer. With `shield`, it waits in spite of a cancel."""
         scope = current_scope.get()
-        if (self.is_stalled and kind != "end") or (self.undo is not None and self.undo.suspends(scope)):
+        is_held_up = self.is_stalled and (kind != "end" or key in self.stalled_steps)
+        if is_held_up or (self.undo is not None and self.undo.suspends(scope)):
             await self.suspend()
         if is_shared := key.startswith(self.repeatable) and kind not in ("end", "peek"):
             await self._open_keys.wait(key)
@@ -392,6 +395,11 @@ class Execution(abc.ABC):
     async def suspend(self) -> NoReturn:
         """Waits until the execution has stopped."""
         if not self.is_stopped:
+            if self.is_stalled and (scope := current_scope.get()) is not None:
+                for key in {step.key for step in scope.steps() if not step.has_ended} - self.stalled_steps:
+                    self.stalled_steps.add(key)
+                    # The node would otherwise wait for the step's end. It keeps the first reason.
+                    self.send("stall", f"{key}/stall", {"reason": "another step has stalled"})
             future = self.loop.create_future()
             self.on_stop.append(future.cancel)
             await future

@@ -55,11 +55,13 @@ class Timeouts:
             self._execution.order.is_stirring = True
 
     def must_wait(self, timer: Timer) -> bool:
-        """A step whose end is being recorded has had its effect, so it completes."""
+        """A step whose end is being recorded has had its effect, so it completes. One that is held up is not late."""
         execution = self._execution
         if execution.is_stopped or not timer.is_active:
             return False
         if execution.undo is not None and execution.undo.suspends(timer.scope):
+            return True
+        if timer.scope.step is not None and timer.scope.step.key in execution.stalled_steps:
             return True
         return any(each.kind == "end" and timer.scope in each.scopes for each in execution.requests.values())
 
@@ -95,7 +97,7 @@ class Timeouts:
 
     def _fire_at_rest(self, timer: Timer, turns: int, callbacks: int = -1) -> None:
         """The step's function may be about to take its first step, and the timeout then needs a position."""
-        if (step := timer.scope.step) is None or step.has_steps:
+        if (step := timer.scope.step) is None or step.has_steps or step.key in self._execution.stalled_steps:
             timer.expire()
         elif not turns or step.callbacks == callbacks:
             timer.fire()
