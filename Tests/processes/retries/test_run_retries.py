@@ -78,6 +78,51 @@ async def nesting(text: str, ctx: Context) -> None:
 
     await ctx.step("outer", outer)
 """
+# With the wrong `Price`, the run stalls between the requests of `early` and `late`, and `busy` outlasts their timeouts.
+SIBLINGS = """
+def price() -> Price:
+    return "free"
+
+@mesh.agent
+async def siblings(text: str, ctx: Context) -> list[str]:
+    is_wrong = Price is int
+    has_begun, has_asked, has_taxed = asyncio.Event(), asyncio.Event(), asyncio.Event()
+
+    async def buy() -> str:
+        if ctx.attempt == 1:
+            await has_begun.wait()
+        elif is_wrong:
+            await has_asked.wait()
+        amount = await ctx.step("price", price)
+        await ctx.step("tax", int)
+        has_taxed.set()
+        return amount
+
+    async def busy() -> str:
+        await ctx.step("inner", int)
+        has_begun.set()
+        await (asyncio.sleep(3) if is_wrong else until("never"))
+        return "busy"
+
+    async def early() -> str:
+        has_asked.set()
+        if ctx.attempt == 1:
+            await has_taxed.wait()
+        return await inner("early", None)
+
+    async def late() -> str:
+        await (asyncio.sleep(1) if ctx.attempt > 1 else has_taxed.wait())
+        return await inner("late", 0.1 if is_wrong else None)
+
+    async def inner(name: str, timeout: float | None) -> str:
+        await asyncio.wait_for(ctx.step("inner", note, f"inner.{name}"), timeout)
+        await note(f"siblings.{name}")
+        await until("siblings")
+        return name
+
+    limited = ctx.with_options(timeout=2 if is_wrong else 600)
+    return await asyncio.gather(buy(), ctx.step("busy", busy), limited.step("early", early), ctx.step("late", late))
+"""
 
 
 class Retries(EngineCase):
@@ -183,6 +228,25 @@ class Retries(EngineCase):
         self.assertEqual(stall["step"], "outer#0/inner#0")
         self.open("nesting")
         self.wait_run(self.retry(run))
+
+    def test_steps_that_a_stall_holds_up_neither_time_out_nor_keep_the_run_from_stalling(self):
+        old = self.worker(f"Price = str\n{SIBLINGS}")
+        run = self.start("siblings")
+        self.wait_note("siblings.early")
+        self.wait_note("siblings.late")
+        self.end(old)
+        wrong = self.worker(f"Price = int\n{SIBLINGS}")
+        stall = wait_until("it has stalled", lambda: self.view(run)["stalled"])
+        self.assertEqual(stall["step"], "0/price#0")
+        self.assertIn("the result of the step '0/price#0'", stall["reason"])
+        ended = {step["key"] for step in self.view(run)["steps"] if step["ended"]}
+        self.assertEqual(ended & {"busy#0", "early#0", "late#0"}, {"busy#0"})
+
+        self.end(wrong)
+        self.open("siblings")
+        self.worker(f"Price = str\n{SIBLINGS}")
+        self.assertEqual(self.wait_run(run)["output"], ["free", "busy", "early", "late"])
+        self.assertEqual(sorted(self.notes("inner")), ["inner.early", "inner.late"])
 
 
 if __name__ == "__main__":

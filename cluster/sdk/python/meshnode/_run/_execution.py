@@ -381,12 +381,27 @@ class Execution(abc.ABC):
         """Reports that the journal does not fit this code. The node then stops the execution.
 
         The node first waits for each step in progress, unless a stall lies inside it. `held` is the key of a new step
-        that will never be sent, so the steps around that one cannot end.
+        that will never be sent, so the steps around that one cannot end. Nor can those whose requests the replay holds.
         """
         if not self.is_stalled:
-            for each in (key, held) if held else (key,):
-                self.send("stall", each, {"reason": reason[:1000]})
+            self.send("stall", key, {"reason": reason[:1000]})
             self.is_stalled = True
+        for each, request in self.requests.items():
+            if each == held or (self.order is not None and self.order.holds(each) and request.has_position):
+                self.hold_up(_steps_around(request.scope))
+
+    def blocked_steps(self) -> set[str]:
+        """After a stall: the steps that it holds up, and those that wait for an outcome behind a missing position."""
+        if not self.is_stalled or (order := self.order) is None or order.missing() is None:
+            return self.stalled_steps
+        waiting = (_steps_around(each.scope) for key, each in self.requests.items() if key in order.asked)
+        return self.stalled_steps.union(*waiting)
+
+    def hold_up(self, steps: set[str]) -> None:
+        for key in steps - self.stalled_steps:
+            self.stalled_steps.add(key)
+            # The node would otherwise wait for the step's end. It keeps the first reason.
+            self.send("stall", f"{key}/stall", {"reason": "another step has stalled"})
 
     async def stall(self, key: str, reason: str) -> NoReturn:
         self.report_stall(key, reason)
@@ -395,11 +410,8 @@ class Execution(abc.ABC):
     async def suspend(self) -> NoReturn:
         """Waits until the execution has stopped."""
         if not self.is_stopped:
-            if self.is_stalled and (scope := current_scope.get()) is not None:
-                for key in {step.key for step in scope.steps() if not step.has_ended} - self.stalled_steps:
-                    self.stalled_steps.add(key)
-                    # The node would otherwise wait for the step's end. It keeps the first reason.
-                    self.send("stall", f"{key}/stall", {"reason": "another step has stalled"})
+            if self.is_stalled:
+                self.hold_up(_steps_around(current_scope.get()))
             future = self.loop.create_future()
             self.on_stop.append(future.cancel)
             await future
@@ -464,3 +476,8 @@ class Execution(abc.ABC):
         else:
             scope.yields = 0
             await (asyncio.sleep(0) if self.timeouts.has_branches else self.connection.pace())
+
+
+def _steps_around(scope: Scope | None) -> set[str]:
+    """The keys of those in progress."""
+    return {step.key for step in scope.steps() if not step.has_ended} if scope else set()

@@ -26,6 +26,8 @@ _DEADLINE_SECONDS = 10
 class Waiter(Function, Protocol):
     """What `OnceGuard` uses of an execution."""
 
+    is_stalled: bool
+
     def awaits_answer(self, key: str) -> bool: ...
     def send_busy(self) -> None: ...
     def report_stall(self, key: str, reason: str, held: str | None = None) -> None: ...
@@ -50,7 +52,7 @@ class OnceGuard:
         if (rival := self._rival(key)) is None:
             self._order.flush()
             send()
-        elif rival == waited and polls * _POLL_SECONDS >= _DEADLINE_SECONDS:
+        elif rival == waited and (execution.is_stalled or polls * _POLL_SECONDS >= _DEADLINE_SECONDS):
             reason = f"the code takes the new step {key} where the journal has step {rival}"
             execution.report_stall(rival, f"{reason}; it is marked 'once', so it was not executed again", key)
         else:

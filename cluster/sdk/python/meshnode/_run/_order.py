@@ -111,6 +111,9 @@ class Order:
     def is_new(self, key: str) -> bool:
         return key not in self.asked and key not in self._open and key not in self._outcomes
 
+    def holds(self, key: str) -> bool:
+        return key in self._held_by_key
+
     def begin(self, execute: Frame) -> None:
         """Starts a granted step once the run's function is at rest and has seen the outcomes that have arrived.
 

@@ -14,7 +14,7 @@ from .._values._durations import milliseconds
 from ._execution import Execution
 from ._options import Body, Options, Retry, RetryAfter, pause_after
 from ._scope import Scope
-from ._steps import report_lost_task, run_step
+from ._steps import current_step, report_lost_task, run_step
 
 # How long a function may clean up after its timeout. After that it runs on, and its result is dropped.
 _CLEANUP_SECONDS = 5
@@ -76,7 +76,11 @@ async def _limited(execution: Execution, body: Body, seconds: float, key: str) -
     task = asyncio.create_task(call())
     task.add_done_callback(lambda _: task.cancelled() or task.exception())
     try:
-        if (await asyncio.wait([task], timeout=seconds))[0]:
+        await asyncio.wait([task], timeout=seconds)
+        # A step that waits because of a stall is not late.
+        while not task.done() and (step := current_step.get()) and step.key in execution.blocked_steps():
+            await asyncio.wait([task], timeout=max(seconds, 1))
+        if task.done():
             return task.result()
     finally:
         if task.cancel():

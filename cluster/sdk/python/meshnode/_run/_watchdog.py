@@ -62,9 +62,11 @@ class Watchdog:
     def _poll(self) -> None:
         execution, order, self._handle = self._execution, self._order, None
         canceled = sorted(execution.canceled & execution.requests.keys()) if execution.is_ordered else []
-        if execution.is_stopped or execution.is_stalled or (order.is_live and not canceled):
+        if execution.is_stopped or (order.is_live and not canceled):
             return
         self.start()
+        if execution.is_stalled:
+            return self._hold_up_blocked_steps()
         order.wake()  # A timeout may have waited for a task's I/O.
         missing, progress = order.missing(), (order.handed_out, len(order.asked))
         only_waits = canceled and len(canceled) == len(execution.requests) and not execution.busy_tasks
@@ -86,6 +88,14 @@ class Watchdog:
             if lacks_events and scope is not None and (timers := scope.active_timers()):
                 return timers[0].expire()
             self._stall_at_canceled(canceled[0])
+
+    def _hold_up_blocked_steps(self) -> None:
+        """After a stall, the replay passes over the missing position only if a step around it ends."""
+        execution, blocked = self._execution, self._execution.blocked_steps()
+        if (missing := self._order.missing()) is not None:
+            around = [each.step for each in execution.busy_scopes if missing.key.startswith(each.prefix)]
+            if all(step.key in blocked for step in around if step):
+                execution.hold_up(blocked)
 
     def _stall_at_canceled(self, key: str) -> None:
         code = "the earlier code" if self._execution.has_changed else "an earlier execution"
