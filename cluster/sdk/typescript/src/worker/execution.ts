@@ -238,6 +238,7 @@ export class Execution implements Host<Scope> {
     if (this.undo && !isRecorded && !key.startsWith(UNDO)) return;
     this.#requests.set(key, request);
     if (!isRecorded) this.notes.flush();
+    if (!isRecorded && this.#isHeldUp(request)) return;
     const mayBegin = () =>
       !this.link.isDraining &&
       !this.root.isStalled &&
@@ -248,13 +249,20 @@ export class Execution implements Host<Scope> {
     }
     // The function's turn ends first. The grant may run out meanwhile.
     setImmediate(() => {
-      if (step.isOver || this.isOver) return;
+      if (step.isOver || this.isOver || this.#isHeldUp(request)) return;
       const begun = mayBegin() || undefined;
       this.tell(type, key, { ...fields, begun, clock: clock() });
       if (!begun) return;
       this.link.flush(); // The step's function may block.
       this.#execute(request, this.#grant.permit(key, (fields.of as string | undefined) ?? key));
     });
+  }
+
+  /** The node begins no step after a stall. The steps around the request stall too, or they would time out. */
+  #isHeldUp({ scope, key }: Request): boolean {
+    if (!this.root.isStalled || !scope.step) return false;
+    this.stall(scope, key, "another step has stalled");
+    return true;
   }
 
   /** The value of a request that the node carries out. */
@@ -310,6 +318,8 @@ export class Execution implements Host<Scope> {
     const location = locationIn(at?.stack);
     this.tell("stall", key, { reason: clipped(location ? `${reason} (at ${location})` : reason, 1000) });
     this.root.isStalled = scope.isStalled = true;
+    // A step cannot end while one inside it is stalled.
+    for (const step of scope.steps) step.outer.isStalled = true;
   }
 
   /** Adds to the run's `warnings`. Everyone who may read the run sees them, so the message must quote no values. */

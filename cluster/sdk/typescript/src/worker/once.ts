@@ -19,6 +19,7 @@ const ADVICE =
 interface Place<S> {
   readonly step: StepTry<S> | undefined;
   readonly prefix: string;
+  readonly isStalled: boolean;
 }
 
 /** The last part of a key, without its number. */
@@ -61,7 +62,7 @@ export class OnceGuard<S extends Place<S>> {
     if (rival === undefined) {
       execution.notes.add(noteOf(step, levels));
       send();
-    } else if (displaced === undefined && performance.now() < deadline) {
+    } else if (displaced === undefined && !execution.root.isStalled && performance.now() < deadline) {
       execution.tell("busy", step.key);
       setTimeout(() => this.admit(step, send, deadline), POLL_MS);
     } else {

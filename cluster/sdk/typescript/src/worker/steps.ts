@@ -255,6 +255,7 @@ export class ActiveStep implements StepTry<Scope> {
     };
     if (timeoutMs !== undefined) {
       const expire = () => {
+        if (scope.isStalled) return;
         const error = new MeshError("step_timeout", `the step '${this.key}' did not finish within ${timeoutMs} ms`);
         this.#fail(error, permit, error);
         this.#abortSignal(error);
