@@ -123,6 +123,34 @@ async def siblings(text: str, ctx: Context) -> list[str]:
     limited = ctx.with_options(timeout=2 if is_wrong else 600)
     return await asyncio.gather(buy(), ctx.step("busy", busy), limited.step("early", early), ctx.step("late", late))
 """
+# With another `ITEM`, the node stalls the run at `price`, and the recorded outcome of `tax` lies behind that.
+BEHIND = """
+@mesh.agent
+async def behind(text: str, ctx: Context) -> list[str]:
+    has_priced, has_asked = asyncio.Event(), asyncio.Event()
+
+    async def buy() -> str:
+        await has_asked.wait()
+        item = await ctx.step("price", str, ITEM)
+        has_priced.set()
+        return item
+
+    async def pay() -> str:
+        await ctx.step("open", int)
+        has_asked.set()
+        if ctx.attempt == 1:
+            await has_priced.wait()
+        await ctx.step("tax", note, "tax")
+        await note("behind.pay")
+        await until("behind")
+        return "paid"
+
+    async def busy() -> str:
+        await (asyncio.sleep(3) if ITEM == "pen" else until("behind"))
+        return "busy"
+
+    return await asyncio.gather(buy(), ctx.with_options(timeout=LIMIT).step("pay", pay), ctx.step("busy", busy))
+"""
 
 
 class Retries(EngineCase):
@@ -247,6 +275,29 @@ class Retries(EngineCase):
         self.worker(f"Price = str\n{SIBLINGS}")
         self.assertEqual(self.wait_run(run)["output"], ["free", "busy", "early", "late"])
         self.assertEqual(sorted(self.notes("inner")), ["inner.early", "inner.late"])
+
+    def stall_before_an_inner_step(self, timeout):
+        right = f"ITEM, LIMIT = 'book', 600\n{BEHIND}"
+        old = self.worker(right)
+        run = self.start("behind")
+        self.wait_note("behind.pay")
+        self.end(old)
+        wrong = self.worker(f"ITEM, LIMIT = 'pen', {timeout}\n{BEHIND}")
+        stall = wait_until("it has stalled", lambda: self.view(run)["stalled"])
+        self.assertEqual(stall["step"], "0/price#0")
+        self.assertNotIn("pay#0", {step["key"] for step in self.view(run)["steps"] if step["ended"]})
+
+        self.end(wrong)
+        self.open("behind")
+        self.worker(right)
+        self.assertEqual(self.wait_run(run)["output"], ["book", "paid", "busy"])
+        self.assertEqual(self.notes("tax"), ["tax"])
+
+    def test_the_node_does_not_wait_for_a_step_whose_inner_outcome_lies_behind_its_stall(self):
+        self.stall_before_an_inner_step(600)
+
+    def test_such_a_step_records_no_timeout(self):
+        self.stall_before_an_inner_step(1)
 
 
 if __name__ == "__main__":

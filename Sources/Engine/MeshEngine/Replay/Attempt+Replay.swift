@@ -106,7 +106,12 @@ extension Attempt {
     func note(_ stall: RunStall, stopping key: String? = nil) {
         var stall = stall
         stall.request = key
-        self.change { $0.replay.note(stall) }
+        self.change { state in
+            if state.replay.stall == nil, let step = stall.step {
+                state.replay.stopInnerSteps(after: step, in: state.history)
+            }
+            state.replay.note(stall)
+        }
     }
 
     /// A branch waits for the node, so the run must not park until `releaseHold`.

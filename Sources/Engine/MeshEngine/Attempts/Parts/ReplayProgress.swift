@@ -59,6 +59,17 @@ struct ReplayProgress {
 
     mutating func stop(_ key: String) { self.stoppedKeys.append(key) }
 
+    /// Stops the inner steps that have ended after this one. A worker that follows their order never gets to them.
+    mutating func stopInnerSteps(after key: String, in history: RunHistory) {
+        guard self.order != nil, let index = history.endedKeys.firstIndex(of: key) else { return }
+        self.stoppedKeys += history.endedKeys[(index + 1)...].filter { $0.utf8.contains(UInt8(ascii: "/")) }
+    }
+
+    /// Whether the stall has stopped a step inside this one.
+    func holdsUp(_ key: String) -> Bool {
+        self.stall != nil && self.stoppedKeys.contains { $0.utf8.starts(with: (key + "/").utf8) }
+    }
+
     /// Whether a cancel of the step may take effect before the replay has shown that the code fits the journal.
     func allowsCancel(of start: StepStart?) -> Bool {
         // A signal that was given back still has its position.
