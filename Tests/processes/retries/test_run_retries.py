@@ -140,13 +140,13 @@ async def behind(text: str, ctx: Context) -> list[str]:
         has_asked.set()
         if ctx.attempt == 1:
             await has_priced.wait()
-        await ctx.step("tax", note, "tax")
-        await note("behind.pay")
-        await until("behind")
+        await ctx.step("tax", note, f"{NAME}.tax")
+        await note(f"{NAME}.pay")
+        await until(NAME)
         return "paid"
 
     async def busy() -> str:
-        await (asyncio.sleep(3) if ITEM == "pen" else until("behind"))
+        await (asyncio.sleep(3) if ITEM == "pen" else until(NAME))
         return "busy"
 
     return await asyncio.gather(buy(), ctx.with_options(timeout=LIMIT).step("pay", pay), ctx.step("busy", busy))
@@ -276,28 +276,29 @@ class Retries(EngineCase):
         self.assertEqual(self.wait_run(run)["output"], ["free", "busy", "early", "late"])
         self.assertEqual(sorted(self.notes("inner")), ["inner.early", "inner.late"])
 
-    def stall_before_an_inner_step(self, timeout):
-        right = f"ITEM, LIMIT = 'book', 600\n{BEHIND}"
+    def stall_before_an_inner_step(self, name, timeout):
+        right = f"NAME, ITEM, LIMIT = {name!r}, 'book', 600\n{BEHIND}"
         old = self.worker(right)
         run = self.start("behind")
-        self.wait_note("behind.pay")
+        self.wait_note(f"{name}.pay")
         self.end(old)
-        wrong = self.worker(f"ITEM, LIMIT = 'pen', {timeout}\n{BEHIND}")
+        wrong = self.worker(f"NAME, ITEM, LIMIT = {name!r}, 'pen', {timeout}\n{BEHIND}")
         stall = wait_until("it has stalled", lambda: self.view(run)["stalled"])
         self.assertEqual(stall["step"], "0/price#0")
         self.assertNotIn("pay#0", {step["key"] for step in self.view(run)["steps"] if step["ended"]})
 
         self.end(wrong)
-        self.open("behind")
-        self.worker(right)
+        self.open(name)
+        fixed = self.worker(right)
         self.assertEqual(self.wait_run(run)["output"], ["book", "paid", "busy"])
-        self.assertEqual(self.notes("tax"), ["tax"])
+        self.end(fixed)
+        self.assertEqual(self.notes(name).count(f"{name}.tax"), 1)
 
     def test_the_node_does_not_wait_for_a_step_whose_inner_outcome_lies_behind_its_stall(self):
-        self.stall_before_an_inner_step(600)
+        self.stall_before_an_inner_step("waiting", 600)
 
     def test_such_a_step_records_no_timeout(self):
-        self.stall_before_an_inner_step(1)
+        self.stall_before_an_inner_step("limited", 1)
 
 
 if __name__ == "__main__":
