@@ -227,6 +227,7 @@ test("a client previews and settles a retry", async () => {
   const seen: unknown[] = [];
   const old = { repeats: ["a#0"], repeats_if_changed: [], complete: true };
   const { url, close } = await listening(async (incoming, response) => {
+    if (incoming.url === "/v1/connect") return response.writeHead(404).end();
     const isPost = incoming.method === "POST";
     seen.push(isPost ? JSON.parse(await new Blob(await Array.fromAsync(incoming)).text()) : incoming.url);
     const answer = isPost ? { id: "next" } : incoming.url.includes("?") ? { ...old, interrupted: ["b#0"] } : old;
