@@ -52,12 +52,12 @@ class UpgradeGate(MeshCase):
         self.assertEqual(response.status, status, response.body)
         return response
 
-    def restart(self, node: Node, program: str) -> None:
+    def restart(self, node: Node, program: str, members: int = 2) -> None:
         address = node.address
         self.assertEqual(node.stop(), 0)
         self.mesh.binary = program
         node.start("--bind", address)
-        self.mesh.wait_members(2)
+        self.mesh.wait_members(members)
         self.mesh.wait_replicas()
 
     def restore_with(self, program: str, node: Node, name: str) -> Any:
@@ -96,7 +96,8 @@ class UpgradeGate(MeshCase):
         alpha = self.mesh.create("alpha")
         self.mesh.binary = new
         beta = self.mesh.join("beta", seed=alpha)
-        self.mesh.wait_members(2)
+        self.mesh.join("gamma", seed=alpha)
+        self.mesh.wait_members(3)
         self.mesh.wait_replicas()
 
         def shown() -> str:
@@ -104,9 +105,9 @@ class UpgradeGate(MeshCase):
 
         wait_until("status names alpha", lambda: f"{UNFINISHED} alpha (0.7.0): upgrade" in shown())
         wait_until("the mixed mesh is healthy", lambda: beta.status()["mesh"]["health"] == "healthy")
-        self.succeed(beta.command("status", "--replicated"))
+        wait_until("a node may stop", lambda: beta.command("status", "--replicated").returncode == 0)
 
-        self.restart(alpha, new)
+        self.restart(alpha, new, members=3)
         wait_format(beta)
         self.assertNotIn(UNFINISHED, shown())
 
