@@ -9,6 +9,8 @@ internal import Synchronization
 extension Attempt {
     var order: OutcomeOrder? { self.state.withLock { $0.replay.order } }
     var isStalled: Bool { self.state.withLock { $0.replay.stall != nil } }
+
+    func isHeldUpByStall(_ key: String) -> Bool { self.state.withLock { $0.replay.holdsUp(key) } }
     /// A worker replays the function.
     var hasReplayCheck: Bool { self.state.withLock { $0.replay.check != nil } }
     /// The worker has had a term, and the steps that it has begun in it can still be recorded.

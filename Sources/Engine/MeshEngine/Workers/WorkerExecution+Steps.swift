@@ -54,9 +54,7 @@ extension WorkerExecution {
                 let began = wallClock() - (frame.begun == true ? (ContinuousClock.now - since).wholeMilliseconds : 0)
                 let end = try await self.follow(frames, of: step, values: start.values == true)
                 // The step may only have timed out because of a stall, so it executes again when the run goes on.
-                if end.error != nil, self.attempt.state.withLock({ $0.replay.holdsUp(key) }) {
-                    try await self.attempt.suspend()
-                }
+                if end.error != nil, self.attempt.isHeldUpByStall(key) { try await self.attempt.suspend() }
                 // A worker without the feature `retries` does not say whether the step has read its key.
                 if end.keyed == true || !self.channel.features.contains(WorkerFrame.retriesFeature) {
                     _ = step.idempotencyKey
