@@ -6,6 +6,16 @@ package struct FileEntry: Hashable, Sendable {
         case file([Piece])
         case directory
         case link(to: String)
+
+        /// Targets are compared by their bytes. `String` takes composed and decomposed letters for equal.
+        package static func == (left: Content, right: Content) -> Bool {
+            switch (left, right) {
+            case (.file(let pieces), .file(let others)): pieces == others
+            case (.directory, .directory): true
+            case (.link(let target), .link(let other)): target.utf8.elementsEqual(other.utf8)
+            default: false
+            }
+        }
     }
 
     package var content: Content

@@ -429,6 +429,17 @@ class WorkspaceSearch(SandboxCase):
         self.request("POST", f"{path}/rewind", {"before": message["id"]})
         self.assertEqual(self.results(agent, shell("printf %s $(cat */*)"), session="s"), ["a"])
 
+    def test_a_link_keeps_a_target_that_differs_only_in_its_normalization(self) -> None:
+        agent, second = self.coder(), shell("ln -sf cafe\u0301 link; touch -h -d @1 link")
+        self.results(
+            agent, shell("echo a >caf\xe9; echo b >cafe\u0301; ln -s caf\xe9 link; touch -h -d @1 link"), session="s"
+        )
+        self.results(agent, second, session="s")
+        path = f"/v1/agents/{agent}/sessions/s"
+        message = next(each for each in self.get(path)["messages"] if each["content"] == rounds(second))
+        self.request("POST", f"{path}/rewind", {"before": message["id"]})
+        self.assertEqual(self.results(agent, shell("printf %s $(cat link)"), session="s"), ["a"])
+
     def plant(self, bug: str) -> None:
         self.node.environment["MESHLOCAL_PLANTED"] = bug
         self.mesh.restart([self.node])
