@@ -273,6 +273,20 @@ class GitHubTickets(MainStories, FurtherStories, GitHubCase):
         model.wait_requests(count + 1)
         self.assertEqual("".join(model.requests[-1].contents("user")).count("Fix the cart"), 1)
 
+    def test_a_lost_comment_comes_again_without_the_issue(self):
+        replies = [["Done."]]
+        model = self.coder(lambda _: replies[0])
+        self.shown(number := self.ann.assign())
+        replies[0] = [Status(400, {"error": {"message": "refused"}})]
+        self.ann.comment(number, "One.")
+        self.shown(number, "**failed**", index=1)
+        self.settle()
+        replies[0] = ["Done."]
+        self.ann.comment(number, "Two.")
+        self.shown(number, index=2)
+        told = "".join(model.requests[-1].contents("user"))
+        self.assertEqual([told.count(each) for each in ("Fix the cart", "One.", "Two.")], [1, 1, 1])
+
     def test_a_deleted_session_gets_the_whole_ticket_again(self):
         model = self.coder()
         self.shown(number := self.ann.assign())

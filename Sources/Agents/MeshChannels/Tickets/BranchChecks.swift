@@ -52,7 +52,7 @@ struct BranchChecks {
             ticket.record.runs.append(
                 TicketRecord.Run(
                     event: newest.key, sender: "", input: TicketInput.text(of: checks, on: ticket.branch), messages: [],
-                    comment: PostedComment(place: place)))
+                    comment: PostedComment(place: place), omitsIssue: ticket.omissionMark))
         } else if newest != nil, branch.failuresInARow == Self.failuresInARowMax + 1 {
             ticket.addNotice(CommentText.checksKeepFailing, at: place)
         }

@@ -33,6 +33,8 @@ final class Ticket {
     var branch: String { TicketSource.branch(of: self.number) }
     var session: String { self.source.session(of: self.number) }
     var isStored: Bool { self.stored.value != nil }
+    /// The `omitsIssue` of a run without the issue's text. That field waits for the version gate.
+    var omissionMark: Bool? { self.service.actors.mesh.supports(.currentFormats) ? true : nil }
 
     func sessionPath() throws -> ActorPath { try self.service.path(ofSession: self.session, agent: self.source.agent) }
 

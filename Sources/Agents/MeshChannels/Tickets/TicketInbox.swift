@@ -159,14 +159,15 @@ struct TicketInbox {
         let isBlank = gate.conversation.count == 0 && gate.running.isEmpty && ticket.record.openRuns.isEmpty
         let included = messages.filter { isBlank || ticket.record.unsent.contains($0.key) }
         let others = events.count { !self.forge.admits($0.author) && $0.isWritten }
+        let hasIssue = isBlank || ticket.record.texts.sent != issue.textDigest
         let input = TicketInput(
-            ticket: ticket.name, issue: isBlank || ticket.record.texts.sent != issue.textDigest ? issue : nil,
+            ticket: ticket.name, issue: hasIssue ? issue : nil,
             isByMember: self.forge.admits(issue.author), labeler: isNewGrant ? grant.author : nil, messages: included,
             number: ticket.number, othersCount: isBlank ? others : max(0, others - ticket.record.othersCount))
         ticket.record.runs.append(
             TicketRecord.Run(
                 event: trigger.key, sender: trigger.author, input: input.text, messages: Set(included.map(\.key)),
-                comment: PostedComment(place: trigger.place)))
+                comment: PostedComment(place: trigger.place), omitsIssue: hasIssue ? nil : ticket.omissionMark))
         ticket.record.texts.sent = issue.textDigest
         ticket.record.unsent = []
         ticket.record.othersCount = others

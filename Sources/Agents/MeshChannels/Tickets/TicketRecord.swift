@@ -44,9 +44,11 @@ struct TicketRecord: Codable, Equatable, Sendable {
         var ended: String?
         /// The stored form of `announcements`.
         var announced: [Announcement]?
+        /// True if its input lacks the issue's text. Nil if it has that text, or may have it.
+        var omitsIssue: Bool?
 
         private enum CodingKeys: String, CodingKey {
-            case event, sender, input, start, messages, comment, refusal, proposal, ended, announced
+            case event, sender, input, start, messages, comment, refusal, proposal, ended, announced, omitsIssue
         }
 
         var announcements: [Announcement] {
@@ -122,6 +124,6 @@ struct TicketRecord: Codable, Equatable, Sendable {
     /// The session lacks the run's input, so the next run brings it again.
     mutating func takeBack(_ run: Run) {
         self.unsent.formUnion(run.messages)
-        self.texts.sent = nil
+        if run.omitsIssue != true { self.texts.sent = nil }
     }
 }

@@ -90,7 +90,7 @@ struct TicketRuns {
                     "a ticket's message starts no run",
                     metadata: ["ticket": "\(ticket.name)", "reason": "\(error.message)"])
                 ticket.record.runs.remove(at: index)
-                ticket.record.texts.sent = nil
+                if entry.omitsIssue != true { ticket.record.texts.sent = nil }
                 ticket.addNotice(CommentText.notStarted(code: error.code.rawValue), at: entry.comment.place)
             }
             try await ticket.save()
@@ -170,7 +170,7 @@ struct TicketRuns {
         var again = TicketRecord.Run(
             event: runs[index].event + "+", sender: runs[index].sender, input: run.input.text,
             messages: runs[index].messages,
-            comment: PostedComment(place: runs[index].comment.place))
+            comment: PostedComment(place: runs[index].comment.place), omitsIssue: runs[index].omitsIssue)
         // A repeat has the messages that have steered the lost run too. It is itself never repeated.
         if let repeated = runs.first(where: { $0.event.hasSuffix("+") }) {
             if repeated.event == runs[index].event || !repeated.messages.isSuperset(of: again.messages) {
@@ -187,6 +187,7 @@ struct TicketRuns {
             }
             again.input?.append("\n\n" + other.input.text)
             again.messages.formUnion(later.messages)
+            if later.omitsIssue != true { again.omitsIssue = nil }
         }
         guard hasSuccessor, run.record.joined == nil, self.ticket.record.isActive else {
             return self.ticket.record.takeBack(runs[index])
