@@ -158,6 +158,7 @@ class SearchCase(AgentCase):
         node = self.chance.choice(self.nodes)
         self.dead = node, node.address
         node.kill()
+        self.node = next((each for each in self.nodes if each is not node), node)
 
     def revive(self):
         if self.dead:
@@ -267,7 +268,7 @@ class SearchCase(AgentCase):
                 if 0 in counts:
                     yield f"{word} of {session} has never reached the model, or its session"
                 elif counts != (1, 1):
-                    yield f"{word} of {session} has reached the model {max(counts)} times"
+                    yield f"{word} of {session} has reached the model {max(counts)} times: {messages}"
             pulls = [pull["number"] for pull in ann.pulls(ticket.number)]
             if len(pulls) != 1:
                 yield f"{session} has {len(pulls)} open pull requests"
