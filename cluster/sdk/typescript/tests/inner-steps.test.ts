@@ -237,6 +237,34 @@ describe("a transfer that outlives its step", { concurrency: true }, () => {
     });
   }
 
+  test("fails the run although it catches the refusal, also in a replay", async () => {
+    for (const crashes of [false, true]) {
+      const [reached, effects] = [Promise.withResolvers<void>(), [] as string[]];
+      const run = async (_: unknown, ctx: Context) => {
+        const io = Promise.withResolvers<void>();
+        await ctx.step("debit", () => effects.push("debit"));
+        await ctx.step("outer", async () => {
+          io.promise.then(() => ctx.step("credit", () => effects.push("credit"))).catch(() => {});
+          reached.resolve();
+          if (crashes && ctx.attempt === 1) await new Promise(() => {});
+        });
+        io.resolve();
+      };
+      const defined = agent({ name: `case-${agents++}`, run });
+      const first = new Worker([defined], options);
+      workers.push(first);
+      await first.ready;
+      const started = await client.start(defined, null);
+      await reached.promise;
+      if (crashes) {
+        await first.close({ drainTimeoutMs: 0 });
+        workers.push(new Worker([defined], options));
+      }
+      await assert.rejects(started.result(), { code: "handler_error", message: /the step 'credit' was refused/ });
+      assert.deepEqual(effects, ["debit"]);
+    }
+  });
+
   test("fails the run if a listener of the step's signal begins it", async () => {
     const effects: string[] = [];
     const { status, error } = await outcomeOf(async (ctx) => {

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { test } from "node:test";
-import { dropped, forgotten } from "./late-calls.ts";
+import { ambiguous, dropped, forgotten } from "./late-calls.ts";
 
 const worker = spawn(process.execPath, [`${import.meta.dirname}/late-calls.ts`], {
   stdio: ["ignore", "pipe", "inherit"],
@@ -20,7 +20,7 @@ for (const name of Object.keys(forgotten)) {
   });
 }
 
-for (const name of Object.keys(dropped)) {
+for (const name of Object.keys({ ...dropped, ...ambiguous })) {
   test(`a run completes with a warning for ${name}`, () => {
     const { type, error, warnings } = ends[name];
     assert.deepEqual([type, error], ["finish", undefined]);

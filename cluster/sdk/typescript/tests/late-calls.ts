@@ -51,6 +51,14 @@ export const forgotten: Record<string, Case> = {
     await Promise.race([Promise.resolve(), Promise.resolve()]);
     void transfer();
   }),
+  "a helper that handles its error": inStep(({ transfer }) => void transfer().catch(() => {})),
+  "a helper with try and catch": inStep(async ({ transfer }) => {
+    void (async () => {
+      try {
+        await transfer();
+      } catch {}
+    })();
+  }),
 };
 
 export const dropped: Record<string, Case> = {
@@ -77,12 +85,28 @@ export const dropped: Record<string, Case> = {
         transfer().then(resolve, reject);
       }),
   ),
-  "a helper that handles its error": inStep(({ transfer }) => void transfer().catch(() => {})),
+  "a race with ctx.sleep and without Promise.race": inStep(
+    ({ ctx, transfer }) =>
+      new Promise((resolve, reject) => {
+        ctx.sleep(1).then(resolve, reject);
+        transfer().then(resolve, reject);
+      }),
+  ),
+  "the loser of a race that is decided at once": inStep(({ transfer }) => Promise.race([transfer(), null])),
   "a helper that is aborted": inStep(({ transfer }) => void transfer(AbortSignal.abort())),
   "a step that fails before it awaits its helper": inStep(async (scene) => {
     const transferred = scene.transfer();
     await bounce(scene);
     await transferred;
+  }),
+};
+
+/** These lose an effect by mistake. Each looks just like the case of `dropped` that its comment names. */
+export const ambiguous: Record<string, Case> = {
+  // A timeout without Promise.race.
+  "a helper that handles its error, in a step that waits": inStep(({ transfer }) => {
+    transfer().catch(() => {});
+    return pause(1);
   }),
 };
 
@@ -140,6 +164,6 @@ if (process.argv[1] === import.meta.filename) {
   // Like `serve`. Some of these have always had a rejection that nothing handles.
   process.on("unhandledRejection", () => {});
   process.on("rejectionHandled", () => {});
-  for (const [name, take] of Object.entries(dropped)) ends[name] = await execute(take, "waits");
+  for (const [name, take] of Object.entries({ ...dropped, ...ambiguous })) ends[name] = await execute(take, "waits");
   console.log(JSON.stringify(ends));
 }

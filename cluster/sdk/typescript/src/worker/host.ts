@@ -42,6 +42,7 @@ export interface StepTry<S> {
   readonly isWaiting: boolean;
   readonly isOver: boolean;
   readonly isComplete: boolean;
+  readonly mayHaveRaced: boolean;
   usage: Usage | undefined;
   hasChunks: boolean;
   readonly keys: DerivedKeys | undefined;

@@ -2,7 +2,8 @@
 //
 // An ended step refuses every call. That is no loss if the step has failed, timed out or was aborted, since its caller has
 // got an error. It is none either for the loser of a race. A race that is written without `Promise.race` looks like a
-// forgotten promise, but it has a handler for its loser's error. So the run fails only if nothing handles the refusal.
+// forgotten promise, but it has a handler for its loser's error. So a refusal that is handled fails the run only if the
+// step has returned at once, and so cannot have waited for a winner.
 
 import { setImmediate } from "node:timers";
 import { MeshError } from "../errors.ts";
@@ -29,7 +30,7 @@ export class LateCalls {
     guardProcess();
     // Node reports an async function or a `then`. It never reports the call itself, which has the worker's handler.
     this.checked = new Promise<void>((resolve) => setImmediate(resolve)).then(() => {
-      if (scope.unawaited.has(call)) this.noteUnhandled(scope);
+      if (!scope.step?.mayHaveRaced || scope.unawaited.has(call)) this.noteUnhandled(scope);
     });
   }
 

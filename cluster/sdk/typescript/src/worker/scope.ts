@@ -108,6 +108,11 @@ export class Scope {
     return this.#position >= this.#lane.recorded;
   }
 
+  /** The function has not yet waited for an outcome, a timer or I/O. */
+  get isInFirstTurn(): boolean {
+    return this.#cause === "";
+  }
+
   get isWaiting(): boolean {
     return this.#awaited.size > 0 || this.#first.some((each) => each.key !== undefined);
   }

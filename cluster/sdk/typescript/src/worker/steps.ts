@@ -196,6 +196,8 @@ export class ActiveStep implements StepTry<Scope> {
   isOver = false;
   /** Its function has returned the step's result, and has left no branch of a combinator unfinished. */
   isComplete = false;
+  /** Its function has waited for something, which may have been the winner of a race. */
+  mayHaveRaced = true;
   readonly #attempt: number;
   readonly #asCaller: <T>(action: () => T) => T;
   #scope: Scope | undefined;
@@ -264,6 +266,7 @@ export class ActiveStep implements StepTry<Scope> {
     }
     try {
       const result = await scope.enter(() => this.plan.body(step));
+      this.mayHaveRaced = !scope.isInFirstTurn;
       if (this.unawaited.size > 0) await this.unawaited.settle();
       scope.checkEnd();
       await this.unawaited.checkChains();
