@@ -34,6 +34,28 @@ async function awaitLater({ io, transfer }: Scene): Promise<void> {
   await transferred;
 }
 
+/** The loser of a race ends after the step, and before the transfer goes on. */
+const besideLoser =
+  (lose: (scene: Scene, ended: Promise<void>) => Promise<unknown>, beside?: (scene: Scene) => unknown): Case =>
+  async (scene) => {
+    const { promise: ended, resolve } = Promise.withResolvers<void>();
+    let loser: Promise<unknown> | undefined;
+    await scene.ctx.step("outer", () => {
+      beside?.(scene);
+      loser = lose(scene, ended);
+      return Promise.race([loser, pause(1)]);
+    });
+    resolve();
+    await loser?.catch(() => {});
+  };
+
+/** It begins a transfer, and awaits that after `first`. */
+async function awaitAfter({ transfer }: Scene, first: () => Promise<unknown>): Promise<void> {
+  const transferred = transfer();
+  await first();
+  await transferred;
+}
+
 export const forgotten: Record<string, Case> = {
   "a helper": forget,
   "a helper of an inner step": (scene) => scene.ctx.step("around", () => forget(scene)),
@@ -59,6 +81,10 @@ export const forgotten: Record<string, Case> = {
       } catch {}
     })();
   }),
+  "a helper beside a loser that ends after the step": besideLoser(
+    (_, ended) => ended,
+    ({ transfer }) => void transfer(),
+  ),
 };
 
 export const dropped: Record<string, Case> = {
@@ -93,6 +119,24 @@ export const dropped: Record<string, Case> = {
       }),
   ),
   "the loser of a race that is decided at once": inStep(({ transfer }) => Promise.race([transfer(), null])),
+  "a loser that ends with a timeout of its own": async ({ ctx, transfer }) => {
+    const { promise: limited, resolve, reject } = Promise.withResolvers<unknown>();
+    await ctx.step("outer", () => {
+      transfer().then(resolve, reject);
+      return Promise.race([limited, null]);
+    });
+    resolve(null);
+    await limited;
+  },
+  "a loser that fails before it awaits its helper": besideLoser((scene, ended) =>
+    awaitAfter(scene, () => ended.then(() => Promise.reject(new Error("broken")))),
+  ),
+  "a loser that catches a refusal before it awaits its helper": besideLoser((scene, ended) =>
+    awaitAfter(scene, () => ended.then(() => scene.ctx.step("debit", () => {}))).catch(() => {}),
+  ),
+  "a loser that catches a cancel before it awaits its helper": besideLoser((scene) =>
+    awaitAfter(scene, () => scene.ctx.receive("never")).catch(() => {}),
+  ),
   "a helper that is aborted": inStep(({ transfer }) => void transfer(AbortSignal.abort())),
   "a step that fails before it awaits its helper": inStep(async (scene) => {
     const transferred = scene.transfer();
@@ -107,6 +151,11 @@ export const ambiguous: Record<string, Case> = {
   "a helper that handles its error, in a step that waits": inStep(({ transfer }) => {
     transfer().catch(() => {});
     return pause(1);
+  }),
+  // A loser that awaits later.
+  "a helper beside a loser that is still unfinished": inStep(({ transfer }) => {
+    void transfer();
+    return Promise.race([new Promise(() => {}), pause(1)]);
   }),
 };
 

@@ -22,7 +22,7 @@ export class LateCalls {
     this.#execution = execution;
   }
 
-  /** Takes each call in a step that has returned without an unfinished loser. */
+  /** Takes each call in a step that has returned, and whose losers have ended. */
   note(scope: Scope, what: string, call: Promise<unknown>): void {
     // A failure would skip the remaining undo functions of a run that has ended already.
     if (this.#execution.isOver || this.#execution.undo) return;

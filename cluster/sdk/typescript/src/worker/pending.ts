@@ -91,6 +91,8 @@ export class Unawaited {
   readonly #losers = new Map<unknown, number>();
   /** How many steps and children have ended. */
   #effects = 0;
+  /** How many calls and branches have failed. */
+  #failures = 0;
   readonly #warn: (message: string) => void;
   readonly #rejections = new Map<Promise<unknown>, unknown>();
   readonly #abortReasons = new Set<unknown>();
@@ -113,6 +115,12 @@ export class Unawaited {
     return this.#losers.size > 0;
   }
 
+  /** Gives a test of whether the present losers have ended well. After an error, one may have left its helpers behind. */
+  followLosers(): () => boolean {
+    const [hadLosers, failures] = [this.hasLosers, this.#failures];
+    return () => !hadLosers || (!this.hasLosers && this.#failures === failures);
+  }
+
   /** The open calls beyond one for each branch. */
   get #surplus(): number {
     return this.#open.size - Math.max(0, this.#branches.size - this.#joins);
@@ -124,6 +132,7 @@ export class Unawaited {
       pending[field] = true;
       this.#open.delete(pending);
       if (kind === "effect") this.#effects++;
+      if (pending.hasFailed) this.#failures++;
     };
     // The function may await it later than it fails, and Node would end the process meanwhile.
     pending.then(close("hasValue"), close("hasFailed"));
@@ -169,6 +178,7 @@ export class Unawaited {
       this.#branches.add(value);
       members.push(value);
       branch.then(end(endsAtValue), end(endsAtError));
+      branch.catch(() => this.#failures++);
       yield branch;
     }
   }

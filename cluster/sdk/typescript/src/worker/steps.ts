@@ -194,9 +194,7 @@ export class ActiveStep implements StepTry<Scope> {
   /** They last until its function succeeds. After an abort or an error its tasks send what the next try sends too. */
   keys: DerivedKeys | undefined;
   isOver = false;
-  /** Its function has returned the step's result, and has left no branch of a combinator unfinished. */
-  isComplete = false;
-  /** Its function has waited for something, which may have been the winner of a race. */
+  /** Its function has left a loser, or has waited for something that may have won a race. */
   mayHaveRaced = true;
   readonly #attempt: number;
   readonly #asCaller: <T>(action: () => T) => T;
@@ -205,6 +203,8 @@ export class ActiveStep implements StepTry<Scope> {
   #timer: ReturnType<typeof setTimeout> | undefined;
   /** Its function has read the idempotency key. */
   #isKeyed = false;
+  /** It is set when its function returns the step's result. */
+  #haveLosersEnded: (() => boolean) | undefined;
 
   constructor(outer: Scope, key: string, attempt: number, plan: StepPlan) {
     [this.outer, this.key, this.#attempt, this.plan] = [outer, key, attempt, plan];
@@ -214,6 +214,11 @@ export class ActiveStep implements StepTry<Scope> {
   /** It or a step around it has had an earlier try. */
   get isLaterTry(): boolean {
     return this.#attempt > 1 || this.outer.step?.isLaterTry === true;
+  }
+
+  /** Its function has returned the step's result, and the branches of its combinators have ended. */
+  get isComplete(): boolean {
+    return this.#haveLosersEnded?.() ?? false;
   }
 
   get hasTimeout(): boolean {
@@ -266,7 +271,7 @@ export class ActiveStep implements StepTry<Scope> {
     }
     try {
       const result = await scope.enter(() => this.plan.body(step));
-      this.mayHaveRaced = !scope.isInFirstTurn;
+      this.mayHaveRaced = !scope.isInFirstTurn || this.unawaited.hasLosers;
       if (this.unawaited.size > 0) await this.unawaited.settle();
       scope.checkEnd();
       await this.unawaited.checkChains();
@@ -278,7 +283,7 @@ export class ActiveStep implements StepTry<Scope> {
         what,
         "invalid_output",
       );
-      this.isComplete = !this.isOver && !this.unawaited.hasLosers;
+      if (!this.isOver) this.#haveLosersEnded = this.unawaited.followLosers();
       this.#end({ value }, permit);
       this.keys = undefined;
     } catch (error) {
