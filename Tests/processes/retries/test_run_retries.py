@@ -78,6 +78,18 @@ async def nesting(text: str, ctx: Context) -> None:
 
     await ctx.step("outer", outer)
 """
+# The first worker dies so soon that the journal seldom has the start of `outer`.
+SUDDEN = """
+@mesh.agent
+async def sudden(text: str, ctx: Context) -> str:
+    async def outer() -> str:
+        await ctx.step("inner", note, f"sudden.{text}")
+        if text == FATAL:
+            os.kill(os.getpid(), signal.SIGKILL)
+        return "done"
+
+    return await ctx.step("outer", outer)
+"""
 # With the wrong `Price`, the run stalls between the requests of `early` and `late`, and `busy` outlasts their timeouts.
 SIBLINGS = """
 def price() -> Price:
@@ -256,6 +268,16 @@ class Retries(EngineCase):
         self.assertEqual(stall["step"], "outer#0/inner#0")
         self.open("nesting")
         self.wait_run(self.retry(run))
+
+    def test_changed_code_resumes_a_step_whose_start_was_not_recorded(self):
+        old = self.worker(f"FATAL = 'last'\n{SUDDEN}")
+        self.wait_run(self.start("sudden", "first"))  # A worker's first run is slow.
+        run = self.start("sudden", "last")
+        wait_until("the worker has died", lambda: old.process.poll() is not None)
+        self.worker(f"FATAL = None\n{SUDDEN}")
+        wait_until("it has ended or stalled", lambda: (view := self.view(run))["stalled"] or view["output"])
+        self.assertIsNone(self.view(run)["stalled"])
+        self.assertEqual(self.notes("sudden"), ["sudden.first", "sudden.last"])
 
     def test_steps_that_a_stall_holds_up_neither_time_out_nor_keep_the_run_from_stalling(self):
         old = self.worker(f"Price = str\n{SIBLINGS}")

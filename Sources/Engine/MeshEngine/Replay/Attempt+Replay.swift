@@ -50,7 +50,11 @@ extension Attempt {
             return known
         }
         if let stall = try await self.awaitReplay(before: start) { try await self.stall(stall, at: start.key) }
-        self.state.withLock { $0.replay.noteNewStep() }
+        let wakesOthers = self.state.withLock { state in
+            state.replay.noteNewStep(start)
+            return state.replay.held > 0
+        }
+        if wakesOthers { self.inbox.signal.fire() }
         return nil
     }
 

@@ -21,6 +21,8 @@ package struct ReplayCheck: Sendable {
     package var swaps = SwappedInputs()
     /// The steps that the replay has not asked for yet, by their branches and keys.
     private var expected: [Substring: [String: Expected]] = [:]
+    /// The keys around those steps that the journal lacks.
+    private var unrecordedKeys: Set<String> = []
     /// The journal index of the latest step that it has asked for.
     private var reached = 0
     /// Likewise of the latest recorded step that a worker has executed, until the function takes a new step.
@@ -32,7 +34,8 @@ package struct ReplayCheck: Sendable {
         let isUnknown = history.record.writer?.source == nil && code?.source != nil && !history.steps.isEmpty
         self.isChanged = isUnknown || code?.differs(from: history.record.writer) == true
         for (key, step) in history.steps {
-            let outer = StepKey.outerKeys(of: key).compactMap { history.steps[$0] }
+            let outerKeys = StepKey.outerKeys(of: key)
+            let outer = outerKeys.compactMap { history.steps[$0] }
             guard key != WorkerFrame.body, ![.patch, .timeout, .refused].contains(step.start.kind),
                 !step.start.isNodes,
                 step.end?.error != .canceled, step.start.copy ?? .exact == .exact,
@@ -40,6 +43,7 @@ package struct ReplayCheck: Sendable {
             else { continue }
             self.expected[StepKey.branch(of: key), default: [:]][key] = Expected(
                 start: step.start, index: step.index, hasEnded: step.end != nil, isOptional: !outer.isEmpty)
+            self.unrecordedKeys.formUnion(outerKeys.filter { history.steps[$0] == nil })
             if step.end != nil, step.start.isWait != true { self.lastExecuted = max(self.lastExecuted, step.index) }
         }
     }
@@ -56,7 +60,22 @@ package struct ReplayCheck: Sendable {
     /// The node has answered a recorded step late, so the function has not been silent.
     package mutating func noteProgress() { self.progress = .now }
 
-    package mutating func noteNewStep() { (self.reached, self.lastExecuted) = (max(self.reached, 1), 0) }
+    package mutating func noteNewStep(_ start: StepStart) {
+        self.reached = max(self.reached, 1)
+        let inner = self.innerKeys(of: start)
+        if inner.isEmpty { self.lastExecuted = 0 } else { self.progress = .now }
+        for key in inner { self.expected[StepKey.branch(of: key)]?[key]?.isOptional = true }
+    }
+
+    /// The expected steps inside a step that was interrupted before its start was recorded. Such a step is not new, and
+    /// only its function can ask for them.
+    private func innerKeys(of start: StepStart?) -> [String] {
+        guard let start, start.hasFunction, self.unrecordedKeys.contains(start.key) else { return [] }
+        let prefix = start.key + "/"
+        // An approval comes before its step.
+        return self.expected.flatMap { $0.key.utf8.starts(with: prefix.utf8) ? Array($0.value.keys) : [] }
+            .filter { $0 != start.key + StepKey.approvalSuffix }
+    }
 
     package mutating func match(_ step: RunHistory.Step) {
         let branch = StepKey.branch(of: step.start.key)
@@ -101,7 +120,7 @@ package struct ReplayCheck: Sendable {
 
     /// How long the step may wait for the replay; nil if it need not. No step stands for the end of the function.
     package func timeout(for step: StepStart?) -> Duration? {
-        guard !self.expected.isEmpty else { return nil }
+        guard !self.expected.isEmpty, self.innerKeys(of: step).isEmpty else { return nil }
         if self.ownBlockers(of: step).first != nil { return Self.timeouts.own }
         return self.otherBlockers(of: step).contains { _ in true } ? Self.timeouts.others : nil
     }

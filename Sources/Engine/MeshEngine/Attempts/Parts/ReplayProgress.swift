@@ -35,7 +35,7 @@ struct ReplayProgress {
     mutating func peek(at step: RunHistory.Step?) { self.check?.peek(at: step) }
     mutating func skip(prefix: String) { self.check?.skip(prefix: prefix) }
     mutating func forget(_ keys: [String]) { self.check?.forget(keys) }
-    mutating func noteNewStep() { self.check?.noteNewStep() }
+    mutating func noteNewStep(_ start: StepStart) { self.check?.noteNewStep(start) }
     mutating func noteProgress() { self.check?.noteProgress() }
 
     /// The stall for a step that has swapped its input with another. Only an exact order can show that.
