@@ -22,11 +22,10 @@ extension WorkerRun: ReplayingHost {
     }
 
     func stall(at key: String, because reason: String) async throws {
+        self.state.withLock { $0.grant.isRevoked = true }
         try self.send(.stall(key: key, reason: reason.clipped(to: 1_024)))
-        self.stop()
-        // The node's `stop` cancels this task.
-        try await Task.sleep(for: .seconds(30))
-        throw CancellationError()
+        // The node lets the other steps in progress end. Its `stop`, or the end of the connection, cancels this task.
+        while true { try await Task.sleep(for: .seconds(60)) }
     }
 
     func decode<Value: Decodable>(_ value: ExactJSON, of key: String, code: AgentError.Code, as what: String)
