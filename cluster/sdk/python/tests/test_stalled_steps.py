@@ -7,6 +7,7 @@ import asyncio
 import pytest
 
 from meshnode import Context, Mesh
+from meshnode._run._scope import current_scope
 from meshnode.testing import Boundary, FakeNode
 from meshnode.testing._attempts import FakeAttempt
 
@@ -100,3 +101,31 @@ async def test_a_step_whose_once_step_is_held_back_does_not_time_out():
         await asyncio.gather(ctx.step("outer", outer), *([stall_soon(ctx)] if ctx.attempt > 1 else []))
 
     assert set(await outcome(mesh, job, "outer#0/pay#0")) == {"stall"}
+
+
+@pytest.mark.parametrize("inner", ["recorded", "new", "timeout"])
+async def test_a_step_does_not_time_out_while_it_waits_for_a_replay_that_stalls_later(inner):
+    @(mesh := Mesh()).agent
+    async def job(ctx: Context) -> None:
+        async def first():
+            if ctx.attempt == 1:
+                await ctx.step("missing", int)
+                has_passed.set()
+            else:
+                await is_overdue.wait()
+                ctx._execution.report_stall("other#0", "another branch differs")
+            await asyncio.Event().wait()
+
+        async def outer():
+            if ctx.attempt == 1:
+                await has_passed.wait()
+                await ctx.step("recorded", int)
+            asyncio.get_running_loop().call_later(0.3, is_overdue.set)
+            if inner == "timeout":
+                current_scope.get().step.has_steps = True  # Only then does a timeout wait for its position.
+            await (asyncio.wait_for(asyncio.Event().wait(), 0.001) if inner == "timeout" else ctx.step(inner, int))
+
+        has_passed, is_overdue = asyncio.Event(), asyncio.Event()
+        await asyncio.gather(first(), ctx.with_options(timeout=0.1 if ctx.attempt > 1 else 99).step("outer", outer))
+
+    assert set(await outcome(mesh, job, "outer#0/recorded#0")) <= {"stall"}

@@ -157,6 +157,11 @@ class Execution(abc.ABC):
     def is_replaying(self) -> bool:
         return self.order.is_replaying if self.order else not self._has_news
 
+    @property
+    def is_behind(self) -> bool:
+        """An ordered replay has not yet shown that the code fits the journal."""
+        return self.is_ordered and self.order is not None and not self.order.is_live
+
     @functools.cached_property
     def leftovers(self) -> Leftovers | None:
         """None if no replay depends on the tasks of a step."""
@@ -389,6 +394,13 @@ class Execution(abc.ABC):
         for each, request in self.requests.items():
             if each == held or (self.order is not None and self.order.holds(each) and request.has_position):
                 self.hold_up(_steps_around(request.scope))
+
+    def waits_for_replay(self, step: str) -> bool:
+        """Whether the replay holds back a request, an outcome or a timeout inside the step."""
+        if self.order is None or not self.is_behind:
+            return False
+        has_request = any(step in _steps_around(each.scope) for each in self.requests.values())
+        return has_request or any(key.startswith(f"{as_prefix(step)}/") for key in self.order.waiting()[1])
 
     def blocked_steps(self) -> set[str]:
         """After a stall: the steps that it holds up, and those that wait for an outcome behind a missing position."""

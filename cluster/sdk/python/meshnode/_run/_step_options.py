@@ -18,6 +18,7 @@ from ._steps import current_step, report_lost_task, run_step
 
 # How long a function may clean up after its timeout. After that it runs on, and its result is dropped.
 _CLEANUP_SECONDS = 5
+_POLL_SECONDS = 0.05
 
 before_undoable: ContextVar[Callable[[], Awaitable[None]] | None] = ContextVar("meshnode_undoable", default=None)
 """For an adapter whose replay passes over code: records how an undo can get back to the current place."""
@@ -76,7 +77,8 @@ async def _limited(execution: Execution, body: Body, seconds: float, key: str) -
     task = asyncio.create_task(call())
     task.add_done_callback(lambda _: task.cancelled() or task.exception())
     try:
-        await asyncio.wait([task], timeout=seconds)
+        left = await _time_left_after_replay(execution, task, seconds)
+        await asyncio.wait([task], timeout=left)
         # A step that waits because of a stall is not late.
         while not task.done() and (step := current_step.get()) and step.key in execution.blocked_steps():
             await asyncio.wait([task], timeout=max(seconds, 1))
@@ -86,6 +88,17 @@ async def _limited(execution: Execution, body: Body, seconds: float, key: str) -
         if task.cancel():
             await asyncio.wait([task], timeout=_CLEANUP_SECONDS)
     raise StepTimeout(f"the step '{key}' did not finish within {seconds:g} s")
+
+
+async def _time_left_after_replay(execution: Execution, task: asyncio.Task[Any], seconds: float) -> float:
+    """Time in which the step waits for the replay does not count, since the replay may be about to stall."""
+    step = current_step.get()
+    while step is not None and execution.is_behind and seconds > 0 and not task.done():
+        began, was_waiting = execution.loop.time(), execution.waits_for_replay(step.key)
+        await asyncio.wait([task], timeout=_POLL_SECONDS if was_waiting else min(seconds, _POLL_SECONDS))
+        if not was_waiting and not execution.waits_for_replay(step.key):
+            seconds -= execution.loop.time() - began
+    return max(seconds, 0)
 
 
 async def _discarding(function: Callable[[Any], object], value: Any) -> None:
