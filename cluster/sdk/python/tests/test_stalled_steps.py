@@ -129,3 +129,31 @@ async def test_a_step_does_not_time_out_while_it_waits_for_a_replay_that_stalls_
         await asyncio.gather(first(), ctx.with_options(timeout=0.1 if ctx.attempt > 1 else 99).step("outer", outer))
 
     assert set(await outcome(mesh, job, "outer#0/recorded#0")) <= {"stall"}
+
+
+def interruptions(node):
+    """The frames with which the worker has canceled a step or recorded a timeout."""
+    sent = [frame for sender, frame in node.frames if sender == "worker"]
+    events = [event for frame in sent if frame["type"] == "note" for event in frame["events"]]
+    return [each for each in sent if each["type"] == "cancel"] + [each for each in events if each["kind"] == "timeout"]
+
+
+async def test_a_timeout_outside_any_step_does_not_fire_after_a_stall():
+    """A real node ignores the cancel, and would wait for ever for the end of the step."""
+
+    @(mesh := Mesh()).agent
+    async def job(ctx: Context) -> None:
+        async def work():
+            has_begun.set()
+            await asyncio.Event().wait()
+
+        has_begun = asyncio.Event()
+        working = asyncio.ensure_future(ctx.step("work", work))
+        await has_begun.wait()
+        ctx._execution.report_stall("other#0", "another branch differs")
+        await asyncio.wait_for(working, 0.001)
+
+    async with FakeNode(mesh) as node:
+        run = await (await mesh.start(job)).wait()
+    assert "another branch differs" in run.error["message"]
+    assert interruptions(node) == []
