@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from meshnode import Context, Mesh
+from meshnode import AgentMesh, Context, Mesh
 from meshnode._run._scope import current_scope
 from meshnode.testing import Boundary, FakeNode
 from meshnode.testing._attempts import FakeAttempt
@@ -154,6 +154,44 @@ async def test_a_timeout_outside_any_step_does_not_fire_after_a_stall():
         await asyncio.wait_for(working, 0.001)
 
     async with FakeNode(mesh) as node:
+        run = await (await mesh.start(job)).wait()
+    assert "another branch differs" in run.error["message"]
+    assert interruptions(node) == []
+
+
+@pytest.mark.parametrize("limit", ["wait_for", "with_options"])
+async def test_nothing_times_out_while_the_node_checks_a_renamed_step(limit, monkeypatch):
+    """The worker of an `AgentMesh` leaves the stall to the node, which first waits for the recorded step."""
+    request = FakeAttempt._request
+
+    def stall_at_renamed(attempt, key, frame):
+        attempt._diverge("another branch differs") if "renamed" in key else request(attempt, key, frame)
+
+    monkeypatch.setattr(FakeAttempt, "_request", stall_at_renamed)
+
+    @(mesh := AgentMesh()).agent
+    async def job(ctx: Context) -> None:
+        async def first():
+            if ctx.attempt == 1:
+                await has_begun.wait()
+            await ctx.step("missing" if ctx.attempt == 1 else "renamed", int)
+
+        async def outer():
+            await ctx.step("recorded", int)
+            has_begun.set()
+            await ctx.receive("never")
+
+        async def second():
+            seconds = 99 if ctx.attempt == 1 else 0.1
+            if limit == "wait_for":
+                await asyncio.wait_for(outer(), seconds)
+            else:
+                await ctx.with_options(timeout=seconds).step("outer", outer)
+
+        has_begun = asyncio.Event()
+        await asyncio.gather(first(), second())
+
+    async with FakeNode(mesh, crash_at=Boundary("job", "0/missing#0", "after")) as node:
         run = await (await mesh.start(job)).wait()
     assert "another branch differs" in run.error["message"]
     assert interruptions(node) == []

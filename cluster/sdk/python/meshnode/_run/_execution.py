@@ -35,6 +35,8 @@ from ._scope import Scope, TimeoutWatch, as_prefix, current_scope
 log = logging.getLogger("meshnode")
 # How long the next outcome waits for a thread to act on the last one.
 _THREAD_SECONDS = 0.02
+# How long timeouts wait for a stall that the node is expected to detect. It may accept a long wait instead.
+_STALL_SECONDS = 15
 _READS_MAX = 4
 _CANCELABLE = ("call", "actor", "chat", "mcp", "search", "sleep", "ask")
 
@@ -144,6 +146,8 @@ class Execution(abc.ABC):
         self.is_stalled = False
         self.stalled_steps: set[str] = set()
         """The steps in progress that the stall holds up. They neither time out nor end."""
+        self._suspect: tuple[str, float] | None = None
+        """The key and the deadline for `expects_stall`."""
 
     @abc.abstractmethod
     def stop(self) -> None:
@@ -160,7 +164,12 @@ class Execution(abc.ABC):
     @property
     def is_behind(self) -> bool:
         """An ordered replay has not yet shown that the code fits the journal."""
-        return self.is_ordered and self.order is not None and not self.order.is_live
+        return self.is_ordered and self.order is not None and (not self.order.is_live or self.expects_stall)
+
+    @property
+    def expects_stall(self) -> bool:
+        """The node has not answered a new step that differs from the journal. It does not announce its stalls."""
+        return self._suspect is not None and self._suspect[0] in self.requests and self.loop.time() < self._suspect[1]
 
     @functools.cached_property
     def leftovers(self) -> Leftovers | None:
@@ -394,6 +403,10 @@ class Execution(abc.ABC):
         for each, request in self.requests.items():
             if each == held or (self.order is not None and self.order.holds(each) and request.has_position):
                 self.hold_up(_steps_around(request.scope))
+
+    def expect_stall(self, key: str) -> None:
+        """The node will probably stall the run at this new step. Until then it would record a timeout."""
+        self._suspect = key, self.loop.time() + _STALL_SECONDS
 
     def waits_for_replay(self, step: str) -> bool:
         """Whether the replay holds back a request, an outcome or a timeout inside the step."""
