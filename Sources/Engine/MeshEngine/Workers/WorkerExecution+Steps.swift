@@ -53,8 +53,8 @@ extension WorkerExecution {
                 }
                 let began = wallClock() - (frame.begun == true ? (ContinuousClock.now - since).wholeMilliseconds : 0)
                 let end = try await self.follow(frames, of: step, values: start.values == true)
-                // The step may only have timed out because of a stall, so it executes again when the run goes on.
-                if end.error != nil, self.attempt.isHeldUpByStall(key) { try await self.attempt.suspend() }
+                // The stall may have caused a timeout or a fallback, so the step executes again when the run goes on.
+                if self.attempt.isHeldUpByStall(key) { try await self.attempt.suspend() }
                 // A worker without the feature `retries` does not say whether the step has read its key.
                 if end.keyed == true || !self.channel.features.contains(WorkerFrame.retriesFeature) {
                     _ = step.idempotencyKey
