@@ -118,12 +118,16 @@ extension Attempt {
         }
     }
 
+    /// The worker has canceled the step after the stall. That is not recorded, and the step sends no end.
+    func stopAwaiting(_ key: String) { self.change { $0.replay.stop(key + "/") } }
+
     /// A branch waits for the node, so the run must not park until `releaseHold`.
     func hold() { self.change { $0.replay.hold() } }
     func releaseHold() { self.change { $0.releaseHold() } }
 
     func stall(_ stall: RunStall, at key: String) async throws -> Never {
         self.note(stall, stopping: key)
+        self.change { $0.replay.stopResumedSteps(behind: key, in: $0.history, attempt: self.number) }
         try await self.suspend()
     }
 }

@@ -89,8 +89,8 @@ extension WorkerExecution {
         guard let start, !isSafe else { return await cancel() }
         attempt.service.engine.tasks.spawn {
             guard let outcome = try? await attempt.awaitReplay(before: start) as RunStall?? else { return }
-            if let stall = outcome { return attempt.note(stall) }
-            if !attempt.isStalled { await cancel() }
+            if let stall = outcome { attempt.note(stall) }
+            if attempt.isStalled { attempt.stopAwaiting(key) } else { await cancel() }
         }
     }
 

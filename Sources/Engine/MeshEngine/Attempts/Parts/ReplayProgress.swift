@@ -65,6 +65,16 @@ struct ReplayProgress {
         self.stoppedKeys += history.endedKeys[(index + 1)...].filter { $0.utf8.contains(UInt8(ascii: "/")) }
     }
 
+    /// Stops the steps that this attempt has resumed, if the worker waits in vain for the recorded outcome of `key`.
+    /// It then holds back their inner requests. A `once` step could not be resumed again.
+    mutating func stopResumedSteps(behind key: String, in history: RunHistory, attempt: Int) {
+        guard self.order != nil, history.steps[key]?.end != nil else { return }
+        for (inner, step) in history.steps where step.attempt?.number != attempt {
+            let outer = StepKey.outerKeys(of: inner)
+            if !outer.isEmpty, !outer.contains(where: { history.steps[$0]?.start.once == true }) { self.stop(inner) }
+        }
+    }
+
     /// Whether the stall has stopped a step inside this one.
     func holdsUp(_ key: String) -> Bool {
         self.stall != nil && self.stoppedKeys.contains { $0.utf8.starts(with: (key + "/").utf8) }
