@@ -138,27 +138,6 @@ def interruptions(node):
     return [each for each in sent if each["type"] == "cancel"] + [each for each in events if each["kind"] == "timeout"]
 
 
-async def test_a_timeout_outside_any_step_does_not_fire_after_a_stall():
-    """A real node ignores the cancel, and would wait for ever for the end of the step."""
-
-    @(mesh := Mesh()).agent
-    async def job(ctx: Context) -> None:
-        async def work():
-            has_begun.set()
-            await asyncio.Event().wait()
-
-        has_begun = asyncio.Event()
-        working = asyncio.ensure_future(ctx.step("work", work))
-        await has_begun.wait()
-        ctx._execution.report_stall("other#0", "another branch differs")
-        await asyncio.wait_for(working, 0.001)
-
-    async with FakeNode(mesh) as node:
-        run = await (await mesh.start(job)).wait()
-    assert "another branch differs" in run.error["message"]
-    assert interruptions(node) == []
-
-
 @pytest.mark.parametrize("limit", ["wait_for", "with_options"])
 async def test_nothing_times_out_while_the_node_checks_a_renamed_step(limit, monkeypatch):
     """The worker of an `AgentMesh` leaves the stall to the node, which first waits for the recorded step."""

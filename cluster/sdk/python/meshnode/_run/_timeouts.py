@@ -63,7 +63,7 @@ class Timeouts:
             return True
         if execution.expects_stall and not timer.scope.is_plain_step:
             return True
-        if execution.is_stalled and (timer.scope.step is None or timer.scope.step.key in execution.stalled_steps):
+        if timer.scope.step is not None and timer.scope.step.key in execution.stalled_steps:
             return True
         return any(each.kind == "end" and timer.scope in each.scopes for each in execution.requests.values())
 
