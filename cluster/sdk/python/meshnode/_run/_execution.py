@@ -29,7 +29,7 @@ from ._once import OnceGuard
 from ._open_keys import OpenKeys
 from ._options import Body, Options
 from ._order import LOOKUPS, Order
-from ._positions import CLIENT, REQUEST
+from ._positions import CLIENT, REQUEST, outer_keys
 from ._scope import Scope, TimeoutWatch, as_prefix, current_scope
 
 log = logging.getLogger("meshnode")
@@ -37,6 +37,7 @@ log = logging.getLogger("meshnode")
 _THREAD_SECONDS = 0.02
 # How long timeouts wait for a stall that the node is expected to detect. It may accept a long wait instead.
 _STALL_SECONDS = 15
+_WAITING_SECONDS = 0.02
 _READS_MAX = 4
 _CANCELABLE = ("call", "actor", "chat", "mcp", "search", "sleep", "ask")
 
@@ -148,6 +149,8 @@ class Execution(abc.ABC):
         """The steps in progress that the stall holds up. They neither time out nor end."""
         self._suspect: tuple[str, float] | None = None
         """The key and the deadline for `expects_stall`."""
+        self._waiting: set[str] = set()
+        self._waiting_until = 0.0
 
     @abc.abstractmethod
     def stop(self) -> None:
@@ -412,8 +415,12 @@ class Execution(abc.ABC):
         """Whether the replay holds back a request, an outcome or a timeout inside the step."""
         if self.order is None or not self.is_behind:
             return False
-        has_request = any(step in _steps_around(each.scope) for each in self.requests.values())
-        return has_request or any(key.startswith(f"{as_prefix(step)}/") for key in self.order.waiting()[1])
+        # Hundreds of steps may ask, so they share one answer for a moment.
+        if self.loop.time() >= self._waiting_until:
+            self._waiting = set[str]().union(*(_steps_around(each.scope) for each in self.requests.values()))
+            self._waiting.update(outer for key in self.order.waiting()[1] for outer in outer_keys(key))
+            self._waiting_until = self.loop.time() + _WAITING_SECONDS
+        return step in self._waiting or as_prefix(step) in self._waiting
 
     def blocked_steps(self) -> set[str]:
         """After a stall: the steps that it holds up, and those that wait for an outcome behind a missing position."""
