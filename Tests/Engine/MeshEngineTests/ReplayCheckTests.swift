@@ -21,8 +21,17 @@ import Testing
         #expect(check.timeout(for: self.start("pay#0")) == nil)
         check.noteNewStep(self.start("pay#0"))
         #expect(check.timeout(for: self.start("other#0")) == nil && check.timeout(for: nil) == nil)
-        #expect(check.timeout(for: self.start("pay#0/card#0")) == nil)
         #expect(check.stall(at: self.start("pay#0/new#0"))?.step == "pay#0/open#0")
+        check.skip(prefix: "pay#0/open#0")
+        #expect(check.timeout(for: self.start("pay#0/card#0")) == nil)
+    }
+
+    @Test("the step waits only for the steps that have ended and precede its inner ones")
+    func earlierSteps() throws {
+        var check = try self.check(.plain("open#0", .open), .plain("quote#0"), .plain("pay#0/tax#0"), .plain("later#0"))
+        #expect(check.stall(at: self.start("pay#0"))?.step == "quote#0")
+        check.skip(prefix: "quote#0")
+        #expect(check.timeout(for: self.start("pay#0")) == nil)
     }
 
     @Test("a step with a similar key is new")

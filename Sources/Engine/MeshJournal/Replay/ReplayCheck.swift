@@ -62,19 +62,19 @@ package struct ReplayCheck: Sendable {
 
     package mutating func noteNewStep(_ start: StepStart) {
         self.reached = max(self.reached, 1)
-        let inner = self.innerKeys(of: start)
+        let inner = self.innerSteps(of: start).map(\.start.key)
         if inner.isEmpty { self.lastExecuted = 0 } else { self.progress = .now }
         for key in inner { self.expected[StepKey.branch(of: key)]?[key]?.isOptional = true }
     }
 
-    /// The expected steps inside a step that was interrupted before its start was recorded. Such a step is not new, and
-    /// only its function can ask for them.
-    private func innerKeys(of start: StepStart?) -> [String] {
+    /// The expected steps inside a step that was interrupted before its start was recorded. Only its function
+    /// can ask for them.
+    private func innerSteps(of start: StepStart?) -> [Expected] {
         guard let start, start.hasFunction, self.unrecordedKeys.contains(start.key) else { return [] }
         let prefix = start.key + "/"
         // An approval comes before its step.
-        return self.expected.flatMap { $0.key.utf8.starts(with: prefix.utf8) ? Array($0.value.keys) : [] }
-            .filter { $0 != start.key + StepKey.approvalSuffix }
+        return self.expected.flatMap { $0.key.utf8.starts(with: prefix.utf8) ? Array($0.value.values) : [] }
+            .filter { $0.start.key != start.key + StepKey.approvalSuffix }
     }
 
     package mutating func match(_ step: RunHistory.Step) {
@@ -120,17 +120,26 @@ package struct ReplayCheck: Sendable {
 
     /// How long the step may wait for the replay; nil if it need not. No step stands for the end of the function.
     package func timeout(for step: StepStart?) -> Duration? {
-        guard !self.expected.isEmpty, self.innerKeys(of: step).isEmpty else { return nil }
-        if self.ownBlockers(of: step).first != nil { return Self.timeouts.own }
-        return self.otherBlockers(of: step).contains { _ in true } ? Self.timeouts.others : nil
+        guard !self.expected.isEmpty else { return nil }
+        let precedes = self.precedence(to: step)
+        if self.ownBlockers(of: step).contains(where: precedes) { return Self.timeouts.own }
+        return self.otherBlockers(of: step).contains(where: precedes) ? Self.timeouts.others : nil
     }
 
     /// Why the code cannot go on with this step, or end.
     package func stall(at step: StepStart?) -> RunStall? {
-        let own = self.ownBlockers(of: step).min { $0.index < $1.index }
-        guard let missed = own ?? self.otherBlockers(of: step).min(by: { $0.index < $1.index }) else { return nil }
+        let precedes = self.precedence(to: step)
+        let own = self.ownBlockers(of: step).filter(precedes).min { $0.index < $1.index }
+        guard let missed = own ?? self.otherBlockers(of: step).filter(precedes).min(by: { $0.index < $1.index })
+        else { return nil }
         let action = step.map { "takes the new step \($0.key)" } ?? "ends"
         return RunStall(at: missed.start.key, "the code \(action) where the journal has step \(missed.start.key)")
+    }
+
+    /// Which steps may hold this one back. A replay may ask for the others only once an interrupted step has resumed.
+    private func precedence(to step: StepStart?) -> (Expected) -> Bool {
+        guard let first = self.innerSteps(of: step).map(\.index).min() else { return { _ in true } }
+        return { $0.hasEnded && $0.index < first }
     }
 
     private func ownBlockers(of step: StepStart?) -> AnyCollection<Expected> {
