@@ -14,6 +14,7 @@ struct ReplayProgress {
     private(set) var stall: RunStall?
     /// The keys of the steps that the stall or a dry run has stopped.
     private(set) var stoppedKeys: [String] = []
+    private var hasStoppedResumedSteps = false
     /// What the worker has said about the steps that the node has asked about, by their keys.
     private(set) var descriptions: [String: WorkerFrame.Description] = [:]
     /// The function is replayed to undo its steps, and has not begun with that.
@@ -66,9 +67,10 @@ struct ReplayProgress {
     }
 
     /// Stops the steps that this attempt has resumed, if the worker waits in vain for the recorded outcome of `key`.
-    /// It then holds back their inner requests. A `once` step could not be resumed again.
+    /// It may then hold back their inner requests. A `once` step could not be resumed again.
     mutating func stopResumedSteps(behind key: String, in history: RunHistory, attempt: Int) {
-        guard self.order != nil, history.steps[key]?.end != nil else { return }
+        guard self.order != nil, !self.hasStoppedResumedSteps, history.steps[key]?.end != nil else { return }
+        self.hasStoppedResumedSteps = true
         for (inner, step) in history.steps where step.attempt?.number != attempt {
             let outer = StepKey.outerKeys(of: inner)
             if !outer.isEmpty, !outer.contains(where: { history.steps[$0]?.start.once == true }) { self.stop(inner) }
