@@ -117,7 +117,10 @@ final class SimulatedNode: PartitionedMesh, @unchecked Sendable {
         let peer = self.world.nodes[Int(node.low)]
         guard peer === self || !peer.refusesRequests else { throw MeshError(.unavailable, "the connection broke") }
         if timeout > .seconds(60) { return try await self.askWithoutTimeout(peer, body, of: service) }
+        var hasArrived = false
         return try await self.ask(peer, within: timeout) { answer in
+            // The transport sends a request once. Only this service relies on that: a start that it has declined is over.
+            if exchange(&hasArrived, with: true), service == "session-starts" { return }
             peer.spawn { _ in answer(.success(await peer.services[service]?.answer(body) ?? [])) }
         }
     }

@@ -118,7 +118,10 @@ package struct Retries: CallerService {
         let hasBegun = try await self.auditing(request, of: history, as: copy.id) {
             try await self.actors.call(SystemPath.run(run), command, as: Bool.self).answer
         }
-        return hasBegun ? Retry(id: copy.id, discards: preview.discards) : nil
+        guard hasBegun else { return nil }
+        // The retry enters by itself too, so it goes on if this fails.
+        if history.record.session != nil { try? await self.service.sessionQueue.enter(retry: copy.id) }
+        return Retry(id: copy.id, discards: preview.discards)
     }
 
     /// Every reader of a run sees its warnings, so this one names steps and no URL.

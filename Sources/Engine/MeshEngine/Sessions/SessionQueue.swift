@@ -23,6 +23,8 @@ package struct SessionQueue: CallerService {
             where outcome == .unknown && error.code != .conflict
         {
             throw error.afterPossibleStart(of: id)
+        } catch is InputRequired where outcome == .unknown {
+            // The leader may still start the run, so the message waits like one that came before the question.
         }
         return outcome
     }
@@ -72,6 +74,18 @@ package struct SessionQueue: CallerService {
         for run in try await self.runs(aheadOf: id, in: session).reversed() {
             _ = try await self.actors.call(SystemPath.run(run), RunActor.Command.interrupt, as: Ignored.self)
         }
+    }
+
+    /// Returns once a retry that has begun has its place in its session, so that no later message overtakes it.
+    func enter(retry id: String) async throws {
+        var backoff = PollBackoff(for: .seconds(5))
+        var record = try await self.actors.record(of: id)
+        while record?.open?.hold != nil, try await backoff.wait() { record = try await self.actors.record(of: id) }
+        guard let record, let gate = record.open?.awaitedGate, gate.isSession, gate.rejects != true,
+            let session = gate.actor
+        else { return }
+        let command = GateActor.Command.enter(run: id, capacity: 1, user: record.endUser, owner: record.owner)
+        _ = try await self.actors.call(session, command, as: Ignored.self)
     }
 
     /// The session may admit runs between two readings. They only move forward, so the queue must be read first.
