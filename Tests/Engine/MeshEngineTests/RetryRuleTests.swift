@@ -243,6 +243,13 @@ import Testing
         #expect(fates == [.new, .again, .outcomeUnknown, .anew, .unsettled])
     }
 
+    @Test(arguments: [false, true]) func theFailureOfAModelsCallHasNoFallback(isCall: Bool) throws {
+        var pay = Step.plain("pay#0", .canceled)
+        if isCall { pay.start.call = CallLink(CallID(step: "model#0", index: 0)) }
+        let row = try #require(try self.plan([pay], .canceled).table.first { $0.start.key == "pay#0" })
+        #expect(row.has(.mayStand) == !isCall)
+    }
+
     @Test func aChildLeavesNoOutlineAfterAFallbackOrManyEffects() throws {
         let fallback: [Step] = [.plain("pay#0", .failed), .once("bill#0").after("pay#0")]
         for steps in [fallback, (0..<200).map { Step.once("pay#\($0)") }] {

@@ -124,7 +124,10 @@ struct RetryState: Sendable {
         of start: inout StepStart, prompt: String?, in run: inout RunHistory, _ replay: inout ReplayProgress,
         record: (RetryPath.Parting, Task<Void, any Error>?) -> Task<Void, any Error>?
     ) -> (place: Place, wasCopied: Bool) {
-        let scope = start.scope { self.slots[$0] }
+        // The rows have their scopes from a journal, in which every step has its call.
+        var linked = start
+        linked.call = run.call(servedBy: start)
+        let scope = linked.scope { self.slots[$0] }
         start.facts?.scope = scope
         let (place, parting) = self.place(start, prompt: prompt, in: run, replay)
         if let parting {

@@ -1,4 +1,4 @@
-internal import MeshRuns
+package import MeshRuns
 
 /// Finds the call that a step serves, if the step has no `CallLink`.
 ///
@@ -107,4 +107,9 @@ struct CallGuess: Sendable {
         guard let step = steps[key] ?? steps[key + StepKey.approvalSuffix] else { return false }
         return !step.isSpare || step.start.call.map { $0.step != model } == true
     }
+}
+
+extension RunHistory {
+    /// The model's call that the step names, or else the one that its key suggests.
+    package func call(servedBy start: StepStart) -> CallLink? { start.call ?? self.guess.link(of: start, in: self) }
 }

@@ -236,7 +236,8 @@ package struct RetryPlan {
             }
         } else if failures.keys.contains(step.key) {
             row.set(.keepsEnd, false)
-            row.set(.mayStand, failures.unfollowed.contains(step.key))
+            // Only the model can react to the failure of its call, so another call is never its fallback.
+            row.set(.mayStand, failures.unfollowed.contains(step.key) && step.start.call == nil)
         } else if !step.hasSucceeded {
             // If the step were not recognized, it would take effect beside its fallback.
             if step.start.mayTakeEffect, step.start.call == nil, failures.hasFallback(step) { row.set(.effect) }

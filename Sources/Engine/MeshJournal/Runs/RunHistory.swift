@@ -92,7 +92,7 @@ public struct RunHistory: Sendable {
         case .began(let start) where start.key == ReplayNote.key: break
         case .ended(let end) where end.key == ReplayNote.key: self.notes.append(ReplayNote(end: end, index: self.count))
         case .began(var start):
-            if start.call == nil { start.call = self.guess.link(of: start, in: self) }
+            start.call = self.call(servedBy: start)
             // The step takes over a copy from another key, which must not be undone a second time.
             if self.attempt != nil, let slot = start.slot, let key = self.spares[slot]?.start.key,
                 self.steps[key]?.isSpare == true
