@@ -11,12 +11,13 @@ package struct SeenFailures: Sendable {
     private var failures: [Substring: Set<String>] = [:]
     /// Those of them that the function has canceled itself.
     private var cancels: [Substring: Set<String>] = [:]
-    /// Every failure that was noted, or that a recorded step has followed.
+    /// Every failure that was noted, or that a step of an earlier attempt has followed. A copy does not count, since it
+    /// may lose its position.
     private var known: Set<String>
     private var branches: Set<Substring> = [""]
 
     package init(in run: RunHistory) {
-        let following = run.steps.values.filter { !$0.start.isBookkeeping }
+        let following = run.steps.values.filter { !$0.start.isBookkeeping && !$0.isCopied }
         self.known = Set(following.flatMap { $0.start.facts?.saw ?? [] })
     }
 

@@ -43,7 +43,8 @@ struct FactSources {
         if start.firstKey == start.key {
             let known = history.steps[start.key]
             let isReplayed = known.map { !$0.isCopied || retry?.hasNewFailure != true } == true
-            facts.saw = self.failures.note(start, after: hint?.cause, isFollowing: !isReplayed && !start.isBookkeeping)
+            let follows = !isReplayed || known?.isCopied == true && known?.start.facts?.saw != nil
+            facts.saw = self.failures.note(start, after: hint?.cause, isFollowing: follows && !start.isBookkeeping)
             // A step that begins again after a crash keeps what it had seen.
             if let known, !known.isCopied { facts.saw = known.start.facts?.saw ?? facts.saw }
         }
