@@ -240,10 +240,10 @@ package struct RetryPlan {
             row.set(.mayStand, failures.unfollowed.contains(step.key) && step.start.call == nil)
         } else if !step.hasSucceeded {
             // If the step were not recognized, it would take effect beside its fallback.
-            if step.start.mayTakeEffect, step.start.call == nil, failures.hasFallback(step) { row.set(.effect) }
-            row.set(
-                .keepsEnd,
-                step.last.end?.error ?? .canceled != .canceled && (self.request.restarts || failures.isPast(step)))
+            let hasFallback = step.start.mayTakeEffect && step.start.call == nil && failures.hasFallback(step)
+            if hasFallback { row.set(.effect) }
+            let stands = self.request.restarts || failures.isPast(step) || hasFallback && self.run.record.stall != nil
+            row.set(.keepsEnd, stands && step.last.end?.error ?? .canceled != .canceled)
         } else if step.start.kind == .model, step.start.digest == nil || calls.wasAskedInVain(step.last, failures.keys)
         {
             row.set(.keepsEnd, calls.keptAnswers.contains(step.key) && !self.request.restarts)
