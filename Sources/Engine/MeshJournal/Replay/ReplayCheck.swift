@@ -5,7 +5,8 @@ package import MeshWorkers
 ///
 /// A step's branch is its key up to the last slash. With unchanged code only a step's own branch counts, and only if the
 /// function itself has made that branch: a library's tasks need not be the same in each execution. Changed code may
-/// also have moved a step to another branch, so then all branches count.
+/// also have moved a step to another branch, so then all branches count. A retry's copies may be those of other code even
+/// if it counts as unchanged, since a run belongs to new code from that code's first step on.
 package struct ReplayCheck: Sendable {
     /// How long a new step waits without progress, for its own branch and for the others.
     package static let timeouts = (own: Duration.seconds(2), others: Duration.seconds(10))
@@ -15,12 +16,15 @@ package struct ReplayCheck: Sendable {
         var hasEnded: Bool
         /// It counts only in its own branch, which may have lost a race, or be inside a step that takes long to get there.
         var isOptional: Bool
+        /// It is a copy in one of the function's own branches, and its input shows whether a new step is the same.
+        var isComparable: Bool
     }
 
     package let isChanged: Bool
     package var swaps = SwappedInputs()
     /// The steps that the replay has not asked for yet, by their branches and keys.
     private var expected: [Substring: [String: Expected]] = [:]
+    private var hasCopies = false
     /// The keys around those steps that the journal lacks.
     private var unrecordedKeys: Set<String> = []
     /// The journal index of the latest step that it has asked for.
@@ -42,7 +46,10 @@ package struct ReplayCheck: Sendable {
                 step.start.facts?.isProvisional != true, outer.allSatisfy({ $0.end == nil })
             else { continue }
             self.expected[StepKey.branch(of: key), default: [:]][key] = Expected(
-                start: step.start, index: step.index, hasEnded: step.end != nil, isOptional: !outer.isEmpty)
+                start: step.start, index: step.index, hasEnded: step.end != nil, isOptional: !outer.isEmpty,
+                isComparable: step.isCopied && StepKey.isPlain(StepKey.branch(of: key))
+                    && StepTable.showsInput(step.start))
+            self.hasCopies = self.hasCopies || step.isCopied
             self.unrecordedKeys.formUnion(outerKeys.filter { history.steps[$0] == nil })
             if step.end != nil, step.start.isWait != true { self.lastExecuted = max(self.lastExecuted, step.index) }
         }
@@ -156,11 +163,12 @@ package struct ReplayCheck: Sendable {
 
     /// A branch that the replay has passed may have been canceled on the way, so it counts only for a step that has moved.
     private func otherBlockers(of step: StepStart?) -> some Sequence<Expected> {
-        (self.isChanged ? self.expected : [:]).lazy.flatMap { branch, steps in
+        (self.isChanged || self.hasCopies ? self.expected : [:]).lazy.flatMap { branch, steps in
             steps.values.lazy.filter { other in
-                !other.isOptional
-                    && (other.index > self.reached || (step?.key ?? "").hasPrefix(branch)
-                        || other.start.name == step?.name && other.start.digest == step?.digest)
+                guard !other.isOptional else { return false }
+                let isAlike = other.start.name == step?.name && other.start.digest == step?.digest
+                guard self.isChanged else { return isAlike && other.isComparable && other.start.kind == step?.kind }
+                return isAlike || other.index > self.reached || (step?.key ?? "").hasPrefix(branch)
             }
         }
     }
