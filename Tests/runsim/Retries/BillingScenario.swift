@@ -34,6 +34,8 @@ final class BillingScenario: Scenario, @unchecked Sendable {
     private(set) var meanings: [Work: (run: String, steps: [String: Work])] = [:]
     /// A step may have been cut short, so that its outcome is unknown.
     var mayBeUnknown = false
+    /// A run has had a second attempt.
+    private(set) var hasResumed = false
     /// A step without an effect may then get its recorded result for another input.
     var hasAcceptedChanges = false
     unowned let world: World
@@ -81,7 +83,7 @@ final class BillingScenario: Scenario, @unchecked Sendable {
         if call.isChild {
             self.require(self.asked[start.parent ?? ""]?.contains(call) == true, .askedFor, "the child \(call.result)")
         }
-        if start.attempt > 1 { self.mayBeUnknown = true }
+        if start.attempt > 1 { (self.mayBeUnknown, self.hasResumed) = (true, true) }
         let steps = OrderedSteps(id, start, on: link, of: worker, in: self.world)
         steps.function = BillingFunction(call, run: start.run, steps: steps, worker: worker, in: self)
         return steps
