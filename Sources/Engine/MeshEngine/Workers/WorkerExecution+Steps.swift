@@ -54,10 +54,8 @@ extension WorkerExecution {
                 let began = wallClock() - (frame.begun == true ? (ContinuousClock.now - since).wholeMilliseconds : 0)
                 let end = try await self.follow(frames, of: step, values: start.values == true)
                 // The stall may have caused a timeout or a fallback, so the step executes again when the run goes on.
-                // A `once` step could not, so it keeps its value.
-                if end.error != nil || asked != .once, self.attempt.isHeldUpByStall(key) {
-                    try await self.attempt.suspend()
-                }
+                // A `once` step then has an unknown outcome, which a person settles.
+                if self.attempt.isHeldUpByStall(key) { try await self.attempt.suspend() }
                 // A worker without the feature `retries` does not say whether the step has read its key.
                 if end.keyed == true || !self.channel.features.contains(WorkerFrame.retriesFeature) {
                     _ = step.idempotencyKey
