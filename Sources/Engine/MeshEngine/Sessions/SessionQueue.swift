@@ -24,7 +24,9 @@ package struct SessionQueue: CallerService {
         {
             throw error.afterPossibleStart(of: id)
         } catch is InputRequired where outcome == .unknown {
-            // The leader may still start the run, so the message waits like one that came before the question.
+            // The leader may still start the run, so the message is neither refused nor taken for an answer.
+            let error = MeshError(.unavailable, "the session's leader has not answered", retryAfter: .seconds(1))
+            throw error.afterPossibleStart(of: id)
         }
         return outcome
     }
