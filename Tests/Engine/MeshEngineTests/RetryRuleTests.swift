@@ -244,10 +244,36 @@ import Testing
     }
 
     @Test(arguments: [false, true]) func theFailureOfAModelsCallHasNoFallback(isCall: Bool) throws {
-        var pay = Step.plain("pay#0", .canceled)
+        var pay = Step.child("pay#0", .canceled)
         if isCall { pay.start.call = CallLink(CallID(step: "model#0", index: 0)) }
         let row = try #require(try self.plan([pay], .canceled).table.first { $0.start.key == "pay#0" })
         #expect(row.has(.mayStand) == !isCall)
+    }
+
+    @Test func aHandledFailureBehindAStallStands() throws {
+        let card = Step.once("pay#0", .failed)
+        var inTool = Step.once("tool#0/pay#0", .failed)
+        inTool.start.call = CallLink(CallID(step: "model#0", index: 0), isPart: true)
+        let cases = [
+            (card, Step.once("invoice#0")), (card, Step.once("pay#1").with(input: "b")),
+            (inTool, Step.once("tool#0/invoice#0")),
+        ]
+        for (failed, fallback) in cases {
+            let plan = try self.plan(
+                [.plain("look#0"), failed, fallback.after(failed.start.key)], .stalled(at: "look#0"))
+            let row = try #require(plan.table.first { $0.start.key == failed.start.key })
+            #expect(row.has(.keepsEnd), "\(fallback.start.key)")
+        }
+    }
+
+    @Test func aFailureStandsOnIfARetryEndsBeforeItsFallback() throws {
+        let (look, card) = (Step.plain("look#0"), Step.once("card#0", .failed))
+        let first = try self.plan([look, card, .once("invoice#0").after("card#0")], .stalled(at: "look#0"))
+        var stood = card
+        stood.start.copy = .exact
+        let asking = Step.plain("ask#0", .canceled).after("card#0")
+        let second = try EarlierRun([look, stood, asking], .canceled, retrying: first).plan()
+        #expect(self.fates(of: card, in: second) == [.replayed])
     }
 
     @Test func aChildLeavesNoOutlineAfterAFallbackOrManyEffects() throws {

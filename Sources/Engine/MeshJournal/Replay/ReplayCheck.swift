@@ -16,7 +16,7 @@ package struct ReplayCheck: Sendable {
         var hasEnded: Bool
         /// It counts only in its own branch, which may have lost a race, or be inside a step that takes long to get there.
         var isOptional: Bool
-        /// It is a copy in one of the function's own branches, and its input shows whether a new step is the same.
+        /// It is a copy in one of the function's own branches, and is an effect or shows its input.
         var isComparable: Bool
     }
 
@@ -48,7 +48,7 @@ package struct ReplayCheck: Sendable {
             self.expected[StepKey.branch(of: key), default: [:]][key] = Expected(
                 start: step.start, index: step.index, hasEnded: step.end != nil, isOptional: !outer.isEmpty,
                 isComparable: step.isCopied && StepKey.isPlain(StepKey.branch(of: key))
-                    && StepTable.showsInput(step.start))
+                    && (step.hasEffect || StepTable.showsInput(step.start)))
             self.hasCopies = self.hasCopies || step.isCopied
             self.unrecordedKeys.formUnion(outerKeys.filter { history.steps[$0] == nil })
             if step.end != nil, step.start.isWait != true { self.lastExecuted = max(self.lastExecuted, step.index) }

@@ -27,8 +27,9 @@ struct RepeatedFailures {
 
     /// - Parameters:
     ///   - causes: the keys of the steps that execute again in any case.
+    ///   - standing: the keys of failures that stand unless they are causes.
     ///   - repeatsOthers: false if only the steps without an end join them.
-    init(among steps: [TriedStep], causes: Set<String>, endingAt end: Int, repeatsOthers: Bool) {
+    init(among steps: [TriedStep], causes: Set<String>, standing: Set<String>, endingAt end: Int, repeatsOthers: Bool) {
         self.steps = steps
         for (index, step) in steps.enumerated() where !step.start.isBookkeeping {
             self.tasks[StepKey.branch(of: step.key), default: []].append(index)
@@ -41,7 +42,7 @@ struct RepeatedFailures {
             let isOpen = step.last.end == nil
             guard causes.contains(step.key) || isOpen || repeatsOthers && !step.hasSucceeded else { continue }
             if !causes.contains(step.key), !isOpen {
-                guard !self.continued.contains(step.key) else { continue }
+                guard !self.continued.contains(step.key), !standing.contains(step.key) else { continue }
                 guard step.last.position ?? .max > end ? !self.hasFallback(step) : !self.wasHandled(step, alone, end)
                 else { continue }
             }

@@ -116,7 +116,7 @@ extension EarlierStep {
             row.set(.missed)
             row.set(.keepsEnd, step.last.end?.error != .canceled)
             // A failure may have had a fallback.
-            if step.outcome == .failed, step.start.mayTakeEffect, step.start.call == nil { row.set(.effect) }
+            if step.outcome == .failed, step.start.mayHaveFallback { row.set(.effect) }
             // The person who accepts changes expects that no completed step executes again.
             if step.start.copy == .loose, step.hasSucceeded, step.start.mayTakeEffect { row.set(.effect) }
             return row

@@ -105,7 +105,7 @@ package struct RetryPlan {
         let stopped = self.isFork ? steps.filter { Self.wasStopped($0, before: all) }.map(\.key) : []
         let failures = RepeatedFailures(
             among: steps, causes: settled.union(stopped + [cause?.key].compactMap(\.self)),
-            endingAt: cause?.last.index ?? .max,
+            standing: self.failuresBeforeUnclaimedEffects(among: steps), endingAt: cause?.last.index ?? .max,
             repeatsOthers: !self.isFork && self.run.end != nil && !self.request.restarts)
         var fates = self.fates(of: steps, failures, calls)
         if cause?.start.kind == .signal, cause?.hasSucceeded == true, let key = cause?.key { fates[key] = .omitted }
@@ -141,6 +141,17 @@ package struct RetryPlan {
         self.standing.removeAll { failures.continued.contains($0.start.key) }
         let repeated = Set(steps.filter { failures.keys.contains($0.key) }.flatMap(\.steps).map(\.start.key))
         self.notes = ReplayNote.kept(of: self.run, with: self.kept, repeating: repeated)
+    }
+
+    /// The failures that have stood in this run, which has ended before it reached what may be their fallbacks.
+    private func failuresBeforeUnclaimedEffects(among steps: [TriedStep]) -> Set<String> {
+        let stood = steps.filter {
+            $0.last.start.copy != nil && $0.start.mayHaveFallback && $0.last.end?.error ?? .canceled != .canceled
+        }
+        guard !stood.isEmpty else { return [] }
+        let effects = Self.rows(leftBy: self.run).filter { $0.outcome == .completed && $0.has(.effect) }
+        let branches = Set(effects.map { StepKey.branch(of: $0.start.key) })
+        return Set(stood.filter { branches.contains(StepKey.branch(of: $0.key)) }.map(\.key))
     }
 
     /// The step whose outcome has ended the run. It may have succeeded, if the function has refused its result.
@@ -236,13 +247,14 @@ package struct RetryPlan {
             }
         } else if failures.keys.contains(step.key) {
             row.set(.keepsEnd, false)
-            // Only the model can react to the failure of its call, so another call is never its fallback.
-            row.set(.mayStand, failures.unfollowed.contains(step.key) && step.start.call == nil)
+            let isCall = step.start.call != nil && !step.start.mayHaveFallback
+            row.set(.mayStand, failures.unfollowed.contains(step.key) && !isCall)
         } else if !step.hasSucceeded {
             // If the step were not recognized, it would take effect beside its fallback.
-            let hasFallback = step.start.mayTakeEffect && step.start.call == nil && failures.hasFallback(step)
+            let hasFallback = step.start.mayHaveFallback && failures.hasFallback(step)
             if hasFallback { row.set(.effect) }
-            let stands = self.request.restarts || failures.isPast(step) || hasFallback && self.run.record.stall != nil
+            let wasHandled = self.run.record.stall != nil && step.start.mayHaveFallback && failures.isFollowed(step)
+            let stands = self.request.restarts || failures.isPast(step) || hasFallback || wasHandled
             row.set(.keepsEnd, stands && step.last.end?.error ?? .canceled != .canceled)
         } else if step.start.kind == .model, step.start.digest == nil || calls.wasAskedInVain(step.last, failures.keys)
         {

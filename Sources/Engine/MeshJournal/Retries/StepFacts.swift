@@ -92,6 +92,9 @@ extension StepStart {
             || self.work != nil && !self.isBookkeeping && !self.draws && self.kind != .graph
     }
 
+    /// The function gets its error, and may react with another step. Only the model reacts to the error of its call.
+    var mayHaveFallback: Bool { self.mayTakeEffect && (self.call == nil || self.call?.isPart == true) }
+
     /// The key of the first try, also for the pause between two tries.
     package var firstKey: String {
         guard self.kind == .sleep, self.key.hasSuffix("~wait"), let mark = self.key.dropLast(5).lastIndex(of: "~")
