@@ -83,19 +83,24 @@ struct RepeatedFailures {
 
     /// For a failure before the one that has ended the run: the function has dealt with it.
     private func wasHandled(_ step: TriedStep, _ alone: [Substring: [Int]], _ end: Int) -> Bool {
-        guard let next = self.reaction(to: step).map({ self.steps[$0] }) else {
+        let reactions = self.reactions(to: step).map { self.steps[$0] }
+        guard !reactions.isEmpty else {
             return self.next(after: step, in: alone).map { self.steps[$0].first.index < end } ?? false
         }
         // Executing a `once` step again would only give the function another error.
-        return !self.keys.contains(next.key) || next.hasEffect || step.isOnce && step.outcome == .unknown
-            || step.start.kind == .agent && step.start.isBeside == true && Self.isSame(step, next)
+        return reactions.contains { next in
+            !self.keys.contains(next.key) || next.hasEffect || step.isOnce && step.outcome == .unknown
+                || step.start.kind == .agent && step.start.isBeside == true && Self.isSame(step, next)
+        }
     }
 
     /// Whether its task has gone on to an effect of another name, or has tried the same step again with an effect.
-    func hasFallback(_ step: TriedStep, from first: Int? = nil) -> Bool {
-        guard let first = first ?? self.reaction(to: step),
-            let task = self.tasks[StepKey.branch(of: self.steps[first].key)]
-        else { return false }
+    func hasFallback(_ step: TriedStep) -> Bool {
+        self.reactions(to: step).contains { self.hasFallback(step, from: $0) }
+    }
+
+    private func hasFallback(_ step: TriedStep, from first: Int) -> Bool {
+        guard let task = self.tasks[StepKey.branch(of: self.steps[first].key)] else { return false }
         let later = task[Self.place(in: task) { $0 >= first }...]
         for next in later.prefix(Self.searchedMax).map({ self.steps[$0] }) {
             guard next.start.kind == step.start.kind, next.start.name == step.start.name else {
@@ -139,15 +144,18 @@ struct RepeatedFailures {
         }
     }
 
-    /// Its follower, unless that only begins another task of the same kind, as when the failure has freed a lock.
-    private func reaction(to step: TriedStep) -> Int? {
-        guard let index = self.follower(of: step) else { return nil }
+    /// Its follower, and the next step of its own task if the follower is in another task that it has not started.
+    ///
+    /// A follower does not count if it only begins another task of the same kind, as when the failure has freed a lock.
+    private func reactions(to step: TriedStep) -> [Int] {
+        guard let index = self.follower(of: step) else { return [] }
         let (next, own) = (self.steps[index].start, StepKey.branch(of: step.key))
-        guard !own.hasPrefix(StepKey.branch(of: next.key)), step.start.call == nil,
-            let first = self.tasks[own]?.first.map({ self.steps[$0].start }), first.kind == next.kind,
-            first.name == next.name
-        else { return index }
-        return self.next(after: step, in: self.tasks)
+        let other = StepKey.branch(of: next.key)
+        guard !own.hasPrefix(other), step.start.call == nil else { return [index] }
+        let ownNext = self.next(after: step, in: self.tasks).map { [$0] } ?? []
+        let first = self.tasks[own]?.first.map { self.steps[$0].start }
+        if first?.kind == next.kind, first?.name == next.name { return ownNext }
+        return other.hasPrefix(own) ? [index] : [index] + ownNext
     }
 
     private func follower(of step: TriedStep) -> Int? {
