@@ -119,6 +119,11 @@ package struct RetryPlan {
             let isLate = step.first.index > failures.start && self.run.isWorkers && outer.isEmpty
             switch fate {
             case .copy:
+                var step = step
+                // A step with another input must not take this failure, which would then execute beside its fallback.
+                if self.loosensPlaces, !step.hasSucceeded, step.start.mayHaveFallback, failures.hasFallback(step) {
+                    step.change { $0.start.facts?.hadEffect = true }
+                }
                 self.keep(step, isOptional: isAfterUndone || !outer.isEmpty, isLate: isLate || isAfterUndone)
                 // Such a copy stays although the function may not reach it, so its effect needs a row too.
                 if changesFiles, step.isOnce, !step.last.hasWritten, self.kept.last?.start.copy == .optional {
