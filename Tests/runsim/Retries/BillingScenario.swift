@@ -43,6 +43,8 @@ final class BillingScenario: Scenario, @unchecked Sendable {
     /// The effect that the bank remembers under each idempotency key.
     private var keys: [String: String] = [:]
     private var asked: [String: Set<Work>] = [:]
+    /// The keys under which each run has asked for each action.
+    private var places: [Work.Action: [String: Set<String>]] = [:]
     private var kills = Scheduler.shared.pick([0, 0, 1, 3])
     private var counts: [Event: Int] = [:]
     private var hasEnded = false
@@ -101,6 +103,7 @@ final class BillingScenario: Scenario, @unchecked Sendable {
 
     func noteRequest(for work: Work, at key: String, of run: String, serving call: Work) {
         self.asked[run, default: []].insert(work)
+        self.places[work.action, default: [:]][run, default: []].insert(key)
         if self.meanings[call]?.run == run { self.meanings[call]?.steps[key] = work }
     }
 
@@ -136,7 +139,10 @@ final class BillingScenario: Scenario, @unchecked Sendable {
         guard result != work.result, work.action != .draft, !self.hasEnded else { return }
         if work.effect == nil, !work.isChild, self.hasAcceptedChanges, self.program.version > 0 { return }
         let earlier = Set(self.asked.filter { $0.key != run }.values.joined().filter { $0.action == work.action })
-        guard self.program.inputs == .hidden, self.program.layout != .childForEach, earlier.count == 1 else {
+        // An earlier retry may have taken one order's step for another's that had failed. The two are then one step.
+        let places = Set(self.places[work.action, default: [:]].filter { $0.key != run }.values.joined())
+        let isOnlyOne = earlier.count == 1 || places.count == 1
+        guard self.program.inputs == .hidden, self.program.layout != .childForEach, isOnlyOne else {
             return self.require(
                 false, .ownOutcomes, "\(work.action) \(work.order) in \(run) has the \(kind) of \(result)")
         }
