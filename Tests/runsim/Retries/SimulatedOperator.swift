@@ -84,10 +84,10 @@ final class SimulatedOperator: @unchecked Sendable {
         guard !unsettled.isEmpty else { return }
         if !exchange(&self.hasBeenAsked, with: true) { self.scenario.count(.asking) }
         guard self.scenario.program.isOrdinary, self.expired.isEmpty else { return }
-        // If a crash has lost a task's first step, the task may seem to have begun after a failure. The paths then part,
-        // and steps that hide their inputs cannot be recognized.
+        // Steps that hide their inputs cannot be recognized once the paths part. They do if a fallback has failed too, or if
+        // a crash has lost a task's first step, so that the task seems to have begun after a failure.
         let program = self.scenario.program
-        if program.loop == .gathers, program.inputs == .hidden, self.scenario.hasResumed { return }
+        if program.loop == .gathers, program.inputs == .hidden, self.scenario.hasResumed || program.fallsBack { return }
         self.scenario.require(doubts.isEmpty && self.scenario.mayBeUnknown, .noQuestions, "\(unsettled) in \(run)")
     }
 
