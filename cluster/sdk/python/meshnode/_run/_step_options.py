@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextvars
 import functools
 from collections.abc import Awaitable, Callable
 from contextvars import ContextVar
@@ -76,29 +77,51 @@ async def _limited(execution: Execution, body: Body, seconds: float, key: str) -
 
     task = asyncio.create_task(call())
     task.add_done_callback(lambda _: task.cancelled() or task.exception())
+    clock = _ReplayClock(execution)
     try:
-        left = await _time_left_after_replay(execution, task, seconds)
-        await asyncio.wait([task], timeout=left)
+        await asyncio.wait([task], timeout=seconds)
+        while not task.done() and (waited := clock.take()):
+            await asyncio.wait([task], timeout=waited)
         # A step that waits because of a stall is not late.
         while not task.done() and (step := current_step.get()) and step.key in execution.blocked_steps():
             await asyncio.wait([task], timeout=max(seconds, 1))
         if task.done():
             return task.result()
     finally:
+        clock.stop()
         if task.cancel():
             await asyncio.wait([task], timeout=_CLEANUP_SECONDS)
     raise StepTimeout(f"the step '{key}' did not finish within {seconds:g} s")
 
 
-async def _time_left_after_replay(execution: Execution, task: asyncio.Task[Any], seconds: float) -> float:
-    """Time in which the step waits for the replay does not count, since the replay may be about to stall."""
-    step = current_step.get()
-    while step is not None and execution.is_behind and seconds > 0 and not task.done():
-        began, was_waiting = execution.loop.time(), execution.waits_for_replay(step.key)
-        await asyncio.wait([task], timeout=_POLL_SECONDS if was_waiting else min(seconds, _POLL_SECONDS))
-        if not was_waiting and not execution.waits_for_replay(step.key):
-            seconds -= execution.loop.time() - began
-    return max(seconds, 0)
+class _ReplayClock:
+    """Counts the time in which the current step waits for the replay, which may be about to stall."""
+
+    def __init__(self, execution: Execution) -> None:
+        self._execution, self._step = execution, current_step.get()
+        self._seconds, self._since, self._was_waiting = 0.0, execution.loop.time(), False
+        self._handle: asyncio.TimerHandle | None = None
+        self._poll()
+
+    def take(self) -> float:
+        """Returns the time that it has counted since the last call. That is never zero while the step waits."""
+        self._poll()
+        seconds, self._seconds = self._seconds, 0.0
+        return max(seconds, _POLL_SECONDS) if self._was_waiting else seconds
+
+    def stop(self) -> None:
+        if self._handle is not None:
+            self._handle.cancel()
+
+    def _poll(self) -> None:
+        self.stop()
+        execution, now = self._execution, self._execution.loop.time()
+        is_waiting = self._step is not None and execution.waits_for_replay(self._step.key)
+        if is_waiting or self._was_waiting:
+            self._seconds += now - self._since
+        self._since, self._was_waiting = now, is_waiting
+        if execution.is_behind:
+            self._handle = contextvars.Context().run(execution.loop.call_later, _POLL_SECONDS, self._poll)
 
 
 async def _discarding(function: Callable[[Any], object], value: Any) -> None:
