@@ -29,15 +29,13 @@ from ._once import OnceGuard
 from ._open_keys import OpenKeys
 from ._options import Body, Options
 from ._order import LOOKUPS, Order
-from ._positions import CLIENT, REQUEST, outer_keys
-from ._scope import Scope, TimeoutWatch, as_prefix, current_scope
+from ._positions import CLIENT, REQUEST
+from ._replay_waits import ReplayWaits
+from ._scope import Scope, TimeoutWatch, as_prefix, current_scope, steps_around
 
 log = logging.getLogger("meshnode")
 # How long the next outcome waits for a thread to act on the last one.
 _THREAD_SECONDS = 0.02
-# How long timeouts wait for a stall that the node is expected to detect. It may accept a long wait instead.
-_STALL_SECONDS = 15
-_WAITING_SECONDS = 0.02
 _READS_MAX = 4
 _CANCELABLE = ("call", "actor", "chat", "mcp", "search", "sleep", "ask")
 
@@ -147,10 +145,6 @@ class Execution(abc.ABC):
         self.is_stalled = False
         self.stalled_steps: set[str] = set()
         """The steps in progress that the stall holds up. They neither time out nor end."""
-        self._suspect: tuple[str, float] | None = None
-        """The key and the deadline for `expects_stall`."""
-        self._waiting: set[str] = set()
-        self._waiting_until = 0.0
 
     @abc.abstractmethod
     def stop(self) -> None:
@@ -164,15 +158,9 @@ class Execution(abc.ABC):
     def is_replaying(self) -> bool:
         return self.order.is_replaying if self.order else not self._has_news
 
-    @property
-    def is_behind(self) -> bool:
-        """An ordered replay has not yet shown that the code fits the journal."""
-        return self.is_ordered and self.order is not None and (not self.order.is_live or self.expects_stall)
-
-    @property
-    def expects_stall(self) -> bool:
-        """The node has not answered a new step that differs from the journal. It does not announce its stalls."""
-        return self._suspect is not None and self._suspect[0] in self.requests and self.loop.time() < self._suspect[1]
+    @functools.cached_property
+    def replay_waits(self) -> ReplayWaits:
+        return ReplayWaits(self)
 
     @functools.cached_property
     def leftovers(self) -> Leftovers | None:
@@ -405,28 +393,13 @@ class Execution(abc.ABC):
             self.is_stalled = True
         for each, request in self.requests.items():
             if each == held or (self.order is not None and self.order.holds(each) and request.has_position):
-                self.hold_up(_steps_around(request.scope))
-
-    def expect_stall(self, key: str) -> None:
-        """The node will probably stall the run at this new step. Until then it would record a timeout."""
-        self._suspect = key, self.loop.time() + _STALL_SECONDS
-
-    def waits_for_replay(self, step: str) -> bool:
-        """Whether the replay holds back a request, an outcome or a timeout inside the step."""
-        if self.order is None or not self.is_behind:
-            return False
-        # Hundreds of steps may ask, so they share one answer for a moment.
-        if self.loop.time() >= self._waiting_until:
-            self._waiting = set[str]().union(*(_steps_around(each.scope) for each in self.requests.values()))
-            self._waiting.update(outer for key in self.order.waiting()[1] for outer in outer_keys(key))
-            self._waiting_until = self.loop.time() + _WAITING_SECONDS
-        return step in self._waiting or as_prefix(step) in self._waiting
+                self.hold_up(steps_around(request.scope))
 
     def blocked_steps(self) -> set[str]:
         """After a stall: the steps that it holds up, and those that wait for an outcome behind a missing position."""
         if not self.is_stalled or (order := self.order) is None or order.missing() is None:
             return self.stalled_steps
-        waiting = (_steps_around(each.scope) for key, each in self.requests.items() if key in order.asked)
+        waiting = (steps_around(each.scope) for key, each in self.requests.items() if key in order.asked)
         return self.stalled_steps.union(*waiting)
 
     def hold_up(self, steps: set[str]) -> None:
@@ -443,7 +416,7 @@ class Execution(abc.ABC):
         """Waits until the execution has stopped."""
         if not self.is_stopped:
             if self.is_stalled:
-                self.hold_up(_steps_around(current_scope.get()))
+                self.hold_up(steps_around(current_scope.get()))
             future = self.loop.create_future()
             self.on_stop.append(future.cancel)
             await future
@@ -508,8 +481,3 @@ class Execution(abc.ABC):
         else:
             scope.yields = 0
             await (asyncio.sleep(0) if self.timeouts.has_branches else self.connection.pace())
-
-
-def _steps_around(scope: Scope | None) -> set[str]:
-    """The keys of those in progress."""
-    return {step.key for step in scope.steps() if not step.has_ended} if scope else set()

@@ -346,3 +346,8 @@ def _shortened(text: str, limit: int) -> str:
     if len(data) <= limit:
         return data.decode()
     return f"{data[:40].decode(errors='ignore')}~{hashlib.blake2b(data, digest_size=12).hexdigest()}"
+
+
+def steps_around(scope: Scope | None) -> set[str]:
+    """The keys of those in progress."""
+    return {step.key for step in scope.steps() if not step.has_ended} if scope else set()

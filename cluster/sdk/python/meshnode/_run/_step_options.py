@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextvars
 import functools
 from collections.abc import Awaitable, Callable
 from contextvars import ContextVar
@@ -14,12 +13,12 @@ from .._errors import InvalidOutput, StepTimeout, TooLarge, from_wire
 from .._values._durations import milliseconds
 from ._execution import Execution
 from ._options import Body, Options, Retry, RetryAfter, pause_after
+from ._replay_waits import ReplayClock
 from ._scope import Scope
 from ._steps import current_step, report_lost_task, run_step
 
 # How long a function may clean up after its timeout. After that it runs on, and its result is dropped.
 _CLEANUP_SECONDS = 5
-_POLL_SECONDS = 0.05
 
 before_undoable: ContextVar[Callable[[], Awaitable[None]] | None] = ContextVar("meshnode_undoable", default=None)
 """For an adapter whose replay passes over code: records how an undo can get back to the current place."""
@@ -77,13 +76,14 @@ async def _limited(execution: Execution, body: Body, seconds: float, key: str) -
 
     task = asyncio.create_task(call())
     task.add_done_callback(lambda _: task.cancelled() or task.exception())
-    clock = _ReplayClock(execution)
+    step = current_step.get()
+    clock = ReplayClock(execution.replay_waits, step.key if step else None)
     try:
         await asyncio.wait([task], timeout=seconds)
         while not task.done() and (waited := clock.take()):
             await asyncio.wait([task], timeout=waited)
         # A step that waits because of a stall is not late.
-        while not task.done() and (step := current_step.get()) and step.key in execution.blocked_steps():
+        while not task.done() and step and step.key in execution.blocked_steps():
             await asyncio.wait([task], timeout=max(seconds, 1))
         if task.done():
             return task.result()
@@ -92,36 +92,6 @@ async def _limited(execution: Execution, body: Body, seconds: float, key: str) -
         if task.cancel():
             await asyncio.wait([task], timeout=_CLEANUP_SECONDS)
     raise StepTimeout(f"the step '{key}' did not finish within {seconds:g} s")
-
-
-class _ReplayClock:
-    """Counts the time in which the current step waits for the replay, which may be about to stall."""
-
-    def __init__(self, execution: Execution) -> None:
-        self._execution, self._step = execution, current_step.get()
-        self._seconds, self._since, self._was_waiting = 0.0, execution.loop.time(), False
-        self._handle: asyncio.TimerHandle | None = None
-        self._poll()
-
-    def take(self) -> float:
-        """Returns the time that it has counted since the last call. That is never zero while the step waits."""
-        self._poll()
-        seconds, self._seconds = self._seconds, 0.0
-        return max(seconds, _POLL_SECONDS) if self._was_waiting else seconds
-
-    def stop(self) -> None:
-        if self._handle is not None:
-            self._handle.cancel()
-
-    def _poll(self) -> None:
-        self.stop()
-        execution, now = self._execution, self._execution.loop.time()
-        is_waiting = self._step is not None and execution.waits_for_replay(self._step.key)
-        if is_waiting or self._was_waiting:
-            self._seconds += now - self._since
-        self._since, self._was_waiting = now, is_waiting
-        if execution.is_behind:
-            self._handle = contextvars.Context().run(execution.loop.call_later, _POLL_SECONDS, self._poll)
 
 
 async def _discarding(function: Callable[[Any], object], value: Any) -> None:

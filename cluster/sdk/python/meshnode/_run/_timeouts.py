@@ -61,7 +61,7 @@ class Timeouts:
             return False
         if execution.undo is not None and execution.undo.suspends(timer.scope):
             return True
-        if execution.expects_stall and not timer.scope.is_plain_step:
+        if execution.replay_waits.expects_stall and not timer.scope.is_plain_step:
             return True
         if timer.scope.step is not None and timer.scope.step.key in execution.stalled_steps:
             return True

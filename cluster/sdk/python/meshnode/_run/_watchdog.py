@@ -127,7 +127,7 @@ class Watchdog:
                 )
             )
         if rival is not None and not execution.handler.is_strict:
-            execution.expect_stall(rival)
+            execution.replay_waits.expect_stall(rival)
             return order.give_up(lambda _: True)  # The node then stalls the run at the new step.
         other = rival or recorded or next(iter(new or execution.requests))
         if other in execution.canceled:
